@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use prost::Message as _;
 
 const PUBLIC: &str = "proto/bailiwick/v1/api.proto";
-const INTERNAL: [&str; 3] = [
+const INTERNAL: [&str; 4] = [
     "proto/bailiwick/edge/v1/edge.proto",
     "proto/bailiwick/peer/v1/peer.proto",
+    "proto/bailiwick/store/v1/control.proto",
     "proto/bailiwick/store/v1/store.proto",
 ];
 

@@ -21,8 +21,10 @@ impl LogVersion {
     /// Adds the event kinds `cart` and `unblock`, instructions without a profile, and a command that hides an item. A
     /// dislike blocks its item. A replica also stops at an unknown change inside a sealed body.
     pub const THIRD: Self = Self(3);
+    /// Adds signed statements to `control`, and the rows of policy model 2 to the other groups.
+    pub const FOURTH: Self = Self(4);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::THIRD;
+    pub const NEWEST: Self = Self::FOURTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]
