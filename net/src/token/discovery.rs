@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::Issuer;
-use reqwest::{Client, Url, redirect};
+use reqwest::{Client, Response, Url, redirect};
 use serde::Deserialize;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -37,9 +37,10 @@ pub(super) struct ProviderKeys {
 }
 
 #[derive(Deserialize)]
-struct DiscoveryDocument {
+pub(super) struct DiscoveryDocument {
     issuer: String,
-    jwks_uri: String,
+    #[serde(flatten)]
+    fields: serde_json::Map<String, serde_json::Value>,
 }
 
 impl ProviderKeys {
@@ -71,8 +72,7 @@ impl ProviderKeys {
 
     /// Fetches the keys again and again.
     pub(super) async fn keep_fresh(self: Arc<Self>) {
-        let client = Client::builder().timeout(FETCH_TIMEOUT).redirect(redirect::Policy::none());
-        let client = client.user_agent("bailiwick").build().map_err(|error| describe_error(&error));
+        let client = build_client();
         let mut fetched_at = Instant::now();
         loop {
             let fetched = async { self.fetch_keys(&client.clone()?).await }.await;
@@ -98,12 +98,17 @@ impl ProviderKeys {
     }
 
     async fn fetch_keys(&self, client: &Client) -> FetchedKeys {
-        let issuer = self.issuer.as_str();
+        DiscoveryDocument::fetch(client, self.issuer.as_str()).await?.fetch_keys(client).await
+    }
+}
+
+impl DiscoveryDocument {
+    pub(super) async fn fetch(client: &Client, issuer: &str) -> Result<Self, String> {
         let url = parse_safe_url(&format!(
             "{}/.well-known/openid-configuration",
             issuer.trim_end_matches('/')
         ))?;
-        let document: DiscoveryDocument = serde_json::from_slice(&fetch_body(client, &url).await?)
+        let document: Self = serde_json::from_slice(&fetch_body(client, &url).await?)
             .map_err(|_| format!("{url} is no discovery document; check the setting `issuer`"))?;
         if document.issuer != issuer {
             let named: String = document.issuer.escape_debug().take(256).collect();
@@ -111,13 +116,27 @@ impl ProviderKeys {
                 "it calls itself `{named}`, but the setting `issuer` is `{issuer}`; make both the same"
             ));
         }
-        let keys_url = parse_safe_url(&document.jwks_uri)
-            .map_err(|problem| format!("its jwks_uri {problem}"))?;
-        if url.scheme() == "https" && keys_url.scheme() != "https" {
-            return Err("its jwks_uri must begin with https://".to_owned());
-        }
-        KeySet::parse(fetch_body(client, &keys_url).await?).map(Arc::new)
+        Ok(document)
     }
+
+    /// Returns an address that the document names. It must be as safe as the issuer's own.
+    pub(super) fn find_url(&self, field: &str) -> Result<Url, String> {
+        let text = self.fields.get(field).and_then(serde_json::Value::as_str).unwrap_or_default();
+        let url = parse_safe_url(text).map_err(|problem| format!("its {field} {problem}"))?;
+        if parse_safe_url(&self.issuer)?.scheme() == "https" && url.scheme() != "https" {
+            return Err(format!("its {field} must begin with https://"));
+        }
+        Ok(url)
+    }
+
+    pub(super) async fn fetch_keys(&self, client: &Client) -> FetchedKeys {
+        KeySet::parse(fetch_body(client, &self.find_url("jwks_uri")?).await?).map(Arc::new)
+    }
+}
+
+pub(super) fn build_client() -> Result<Client, String> {
+    let client = Client::builder().timeout(FETCH_TIMEOUT).redirect(redirect::Policy::none());
+    client.user_agent("bailiwick").build().map_err(|error| describe_error(&error))
 }
 
 /// Parses an address whose answers nobody on the way can change.
@@ -131,20 +150,26 @@ pub(super) fn parse_safe_url(text: &str) -> Result<Url, String> {
 }
 
 async fn fetch_body(client: &Client, url: &Url) -> Result<Vec<u8>, String> {
-    let failed =
-        |error| format!("{url} does not answer: {}; check that it runs", describe_error(&error));
-    let mut response = client.get(url.clone()).send().await.map_err(failed)?;
+    let response = client.get(url.clone()).send().await.map_err(|e| describe_silence(url, &e))?;
     if !response.status().is_success() {
         return Err(format!("{url} answers {}; check the setting `issuer`", response.status()));
     }
+    read_body(response, url).await
+}
+
+pub(super) async fn read_body(mut response: Response, url: &Url) -> Result<Vec<u8>, String> {
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(failed)? {
+    while let Some(chunk) = response.chunk().await.map_err(|e| describe_silence(url, &e))? {
         body.extend_from_slice(&chunk);
         if body.len() > KEY_SET_BYTES_MAX {
             return Err(format!("{url} answers with more than {KEY_SET_BYTES_MAX} bytes"));
         }
     }
     Ok(body)
+}
+
+pub(super) fn describe_silence(url: &Url, error: &reqwest::Error) -> String {
+    format!("{url} does not answer: {}; check that it runs", describe_error(error))
 }
 
 /// Returns the first cause of an error, for example a refused connection or an unknown CA.
