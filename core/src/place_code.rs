@@ -1,4 +1,7 @@
 //! The common spellings of a place. Packs say `EU-DE` and `UK`, while logins, proxies and shops say `de`, `DEU` or `GB`.
+//!
+//! A pack of schema 2 names its own `codes`. These tables serve items, tokens, packs of schema 1, and codes of three
+//! letters.
 
 use crate::ids::Jurisdiction;
 
@@ -34,18 +37,40 @@ fn find_country(code: &str) -> Option<&'static str> {
     countries.find(|(two, three)| code == *two || code == *three).map(|(two, _)| two)
 }
 
+/// Iterates over the codes of countries whose canonical spelling is another one.
+pub(crate) fn respelled_codes() -> impl Iterator<Item = Jurisdiction> {
+    let codes = PARTS.iter().flat_map(|(_, parts)| parts.split(' ')).chain(["EL", "GB"]);
+    codes.filter_map(|code| code.parse().ok())
+}
+
+fn split_country(code: &str) -> (&str, &str) {
+    code.split_at(code.find('-').unwrap_or(code.len()))
+}
+
 impl Jurisdiction {
+    /// Returns the code in capitals.
+    pub(crate) fn to_capitals(&self) -> Self {
+        Self::new(self.as_str().to_ascii_uppercase()).unwrap_or_else(|_| self.clone())
+    }
+
+    /// Returns the code in capitals, with two letters for the country: `usa-ca` becomes `US-CA`.
+    pub(crate) fn to_two_letters(&self) -> Self {
+        let capitals = self.to_capitals();
+        let (first, rest) = split_country(capitals.as_str());
+        let country = Some(first).filter(|code| code.len() == 3).and_then(find_country);
+        country.and_then(|country| Self::new(format!("{country}{rest}")).ok()).unwrap_or(capitals)
+    }
+
     /// Returns the spelling of the default packs: `de-by` becomes `EU-DE-BY`. An unknown code only gets capitals.
     #[must_use]
     pub fn to_canonical(&self) -> Self {
-        let capitals = self.as_str().to_ascii_uppercase();
-        let (first, rest) = capitals.split_at(capitals.find('-').unwrap_or(capitals.len()));
-        let country =
-            match if first.len() == 3 { find_country(first).unwrap_or(first) } else { first } {
-                "GB" => "UK",
-                "EL" => "GR",
-                other => other,
-            };
+        let short = self.to_two_letters();
+        let (first, rest) = split_country(short.as_str());
+        let country = match first {
+            "GB" => "UK",
+            "EL" => "GR",
+            other => other,
+        };
         let text =
             match PARTS.iter().find(|(_, parts)| parts.split(' ').any(|part| part == country)) {
                 Some((whole, _)) => format!("{whole}-{country}{rest}"),

@@ -26,6 +26,7 @@ mod values;
 pub use columns::{ColumnChoice, ColumnRole, Interpretation};
 pub use error::ReadError;
 pub use events::{EventFile, EventOptions, EventRow, RatingScale};
+pub use formats::SmallTable;
 pub use items::{ItemFile, ItemRow, VariantIndex};
 pub use options::ReadOptions;
 pub use progress::ReadProgress;

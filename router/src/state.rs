@@ -332,7 +332,7 @@ fn list_processor_domains(
 ) -> Vec<DomainId> {
     let may = |domain: &DomainId| {
         class == RouteClass::Shared
-            || law.home.process_in.contains(domain) && law.location.process_in.contains(domain)
+            || law.home.reach.contains(domain) && law.location.reach.contains(domain)
     };
     view.domains_by_latency().into_iter().filter(may).collect()
 }

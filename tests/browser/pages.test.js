@@ -107,7 +107,7 @@ test("the keyboard reaches the controls and keeps its place", async (t) => {
 test("the shop works on a phone without scripts", async (t) => {
   const page = await visit(t, "/", { javaScriptEnabled: false, viewport: { width: 375, height: 700 } });
   await page.getByRole("button", { name: "California", exact: true }).click();
-  await page.getByText("Germany and the United States").waitFor();
+  await page.getByText("Germany and California").waitFor();
   await page.getByRole("link", { name: "See why" }).click();
 });
 

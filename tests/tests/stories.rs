@@ -23,7 +23,7 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");
-const CASES: &str = include_str!("../../core/src/policy/tests/cases.csv");
+const CASES: &str = include_str!("../../deploy/policies/cases.csv");
 
 async fn cluster() -> &'static Cluster {
     static SHARED: OnceCell<Cluster> = OnceCell::const_new();
@@ -62,7 +62,7 @@ async fn the_variant_follows_consent_and_switch() {
     check(&anna, "eu", &recommend_request(5), missing).await;
     let steps = [
         (json!({"consent": "granted"}), "profile_std,edge,linked@eu,no,BASIS_CONSENT"),
-        (json!({"toggle": "off"}), "contextual,no,aggregate,no,USER_OFF"),
+        (json!({"toggle": "off"}), "contextual,no,aggregate,no,BASIS_CONSENT;USER_OFF"),
         (json!({"toggle": "on"}), "profile_std,edge,linked@eu,no,BASIS_CONSENT"),
         (json!({"consent": "refused"}), "contextual,no,aggregate,no,CONSENT_REFUSED"),
         (json!({"consent": "granted"}), "profile_std,edge,linked@eu,no,BASIS_CONSENT"),
@@ -155,7 +155,7 @@ async fn who_is_unknown_gets_what_needs_no_knowledge() {
     assert_eq!(decision_to_line(&answer), "contextual,no,aggregate,no,CONSENT_MISSING");
     assert!(!answer.items.is_empty() && answer.receipt.is_none());
     let stranger = TestUser::new(cluster, "stranger", "ZZ");
-    let strict = "editorial,no,none,no,JUR_STRICTEST;JUR_UNKNOWN;PROFILE_FORBIDDEN";
+    let strict = "editorial,no,none,no,CONSENT_NO_EFFECT;JUR_STRICTEST;JUR_UNKNOWN";
     for at in ["eu", "us", "in"] {
         check(&stranger, at, &recommend_request(5), strict).await;
     }
@@ -207,7 +207,7 @@ async fn a_blocked_item_is_never_shown_again() {
     // Blocks still hold when no other data of the user may be used.
     let off = ben.set_consent(json!({"toggle": "off"})).await;
     let list = ben.recommend("eu", &since(&off, 1000)).await;
-    assert_eq!(decision_to_line(&list), "contextual,no,aggregate,no,USER_OFF");
+    assert_eq!(decision_to_line(&list), "contextual,no,aggregate,no,BASIS_CONSENT;USER_OFF");
     assert!(!item_ids(&list).contains(&bad.as_str()), "with the switch off");
     assert_eq!(ben.export().await.unwrap().blocked, [bad]);
 }
@@ -327,10 +327,10 @@ async fn events_and_controls_abroad_are_sent_home() {
 /// Returns whether this cluster can reproduce a row of the case table today. Its location must have a router here.
 /// Its home must have nodes here or be unknown, and must be reachable.
 fn eligible(case: &[String]) -> bool {
-    let (home, location, reachable) = (case[2].as_str(), case[3].as_str(), case[10].as_str());
+    let (home, location, reachable) = (case[2].as_str(), case[3].as_str(), case[13].as_str());
     let here = ["EU-DE", "US-CA", "IN"].contains(&location);
     let near = ["EU-", "US-", "IN", "unknown"].iter().any(|prefix| home.starts_with(prefix));
-    here && near && reachable == "1"
+    here && near && reachable == "1" && case[5] == "feed"
 }
 
 /// Splits a line of the table. Commas within quotes do not count.
@@ -371,7 +371,7 @@ async fn cases_hold_in_the_running_cluster() {
     let decisions = decided(cluster, &today);
     let (mut ran, mut left) = (Vec::new(), Vec::new());
     for case in CASES.lines().skip(1).map(fields).filter(|case| eligible(case)) {
-        let expected = case[11..16].join(",");
+        let expected = case[14..19].join(",");
         // Packs have dates. The cluster uses today's packs, but a row of the table may hold on another day.
         if !decisions.contains(&(case[0].clone(), expected.clone())) {
             left.push(case[0].clone());
@@ -386,7 +386,8 @@ async fn cases_hold_in_the_running_cluster() {
 }
 
 async fn run_case(cluster: &Cluster, case: &[String], expected: &str) {
-    let [id, _, home, location, service, age, consent, toggle, gpc, sensitive, ..] = case else {
+    let [id, _, home, location, service, _, _, age, _, consent, toggle, gpc, sensitive, ..] = case
+    else {
         panic!("a row of {} fields", case.len());
     };
     let at = location.split('-').next().unwrap_or_default().to_lowercase();

@@ -62,6 +62,8 @@ const CLUSTER: &str = "sim";
 pub(super) const ISSUER: &str = "sim";
 const AUDIENCE: &str = "bailiwick";
 const APP: &str = "demo";
+/// The kind of service for which the pack of the EU sets a share of local items.
+const SERVICE: Service = Service::VideoOnDemand;
 const TOKEN_LIFE_S: u64 = 3600;
 /// Tokens are valid from this long before the simulation, for clocks that are behind.
 const TOKEN_BEGINS_S: i64 = 1800;
@@ -147,8 +149,7 @@ impl SimEnvironment {
             TokenMinter::open(&key, issuer.clone(), AUDIENCE).map_err(SimError::from_error)?;
         let jwks = root.join("jwks.json");
         minter.write_jwks(&jwks).map_err(SimError::from_error)?;
-        let tokens =
-            TokenSettings::from_key_file(jwks, issuer, [(APP.to_owned(), Service::General)].into());
+        let tokens = TokenSettings::from_key_file(jwks, issuer, [(APP.to_owned(), SERVICE)].into());
         Ok(Self { root: root.to_owned(), bundle: Arc::new(bundle), tokens, minter })
     }
 
@@ -183,7 +184,7 @@ impl SimEnvironment {
             users_groups: USERS_GROUPS,
             edge_url: Some(format!("http://{domain}.edge.sim")),
             tokens: self.tokens.clone(),
-            anonymous_service: Service::General,
+            anonymous_service: SERVICE,
             state_cache_bytes: Some(STATE_CACHE_BYTES),
             snapshot_every: SNAPSHOT_EVERY,
             log_segment_bytes: SEGMENT_BYTES,

@@ -8,8 +8,8 @@ use bailiwick_core::error_kind::ErrorKind::{Overloaded, Unavailable, Uncertain};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::learning::learn_item_vectors;
 use bailiwick_core::policy::{
-    Consent, EventPlacement, GlobalPrivacyControl, HomeStatus, PackFile, PackSet, PackSource,
-    PersonalizationToggle, RequestFacts, SensitiveConsent, Service, decide_with,
+    Consent, EventPlacement, PackFile, PackSet, PackSource, PersonalizationToggle, RequestFacts,
+    Service, decide_with,
 };
 use bailiwick_node::start::system_clock;
 use bailiwick_proto::v1;
@@ -123,13 +123,10 @@ pub(super) fn read_packs(layout: &StateLayout) -> Result<PackSet, DevError> {
 
 fn request_facts(user: &DemoUser) -> RequestFacts {
     RequestFacts {
-        service: Service::General,
         age_band: user.age_band,
         consent: user.consent,
         toggle: user.toggle,
-        gpc: GlobalPrivacyControl::Absent,
-        sensitive_consent: SensitiveConsent::NotApplicable,
-        home_status: HomeStatus::Reachable,
+        ..RequestFacts::anonymous(Service::General)
     }
 }
 

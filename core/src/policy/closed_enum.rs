@@ -53,14 +53,14 @@ pub trait ClosedEnum: Copy + Ord + fmt::Debug + 'static {
 
 /// Declares an enum with a text for each variant. Values are ordered as their variants are declared.
 macro_rules! words {
-    ($(#[$doc:meta])* $name:ident, $field:literal {
+    ($(#[$doc:meta])* $visibility:vis $name:ident, $field:literal {
         $($(#[$word_doc:meta])* $word:ident = $text:literal,)+
     }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[derive(serde::Serialize, serde::Deserialize)]
         #[serde(try_from = "String", into = "String")]
-        pub enum $name {
+        $visibility enum $name {
             $($(#[$word_doc])* $word,)+
         }
 

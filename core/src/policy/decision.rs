@@ -1,19 +1,21 @@
 //! The input and the result of a decision.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::civil::Date;
 
-use super::effective::EffectivePolicy;
+use super::effective::{CombinedTerms, EffectivePolicy};
 use super::set::PackRef;
 use super::signal::{AlgorithmVariant, Signal, SignalSet};
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::age_matrix::AgeRuleCell;
-use crate::policy::lattice::{ExcludedAttributes, OriginQuotas, PrivacyEpsilon};
+use crate::policy::lattice::{OriginQuotas, PrivacyEpsilon};
+use crate::policy::limits::LimitKind;
 use crate::policy::reason_code::ReasonCodeSet;
 use crate::policy::terms::{
-    AgeBand, Consent, PersonalizationToggle, ProfileRead, SensitiveConsent, Service,
+    AgeAssurance, AgeBand, Consent, ListPurpose, LocalHour, PersonalizationToggle, ProfileRead,
+    SensitiveConsent, Service,
 };
 
 /// All facts that a decision depends on, besides the packs.
@@ -34,8 +36,14 @@ pub struct DecisionInput {
 pub struct RequestFacts {
     /// The kind of service.
     pub service: Service,
+    /// The use of the list.
+    pub purpose: ListPurpose,
+    /// The hour where the user is.
+    pub local_hour: LocalHour,
     /// The user's age band.
     pub age_band: AgeBand,
+    /// The certainty of the age.
+    pub age_assurance: AgeAssurance,
     /// The user's consent.
     pub consent: Consent,
     /// The user's switch for personalization.
@@ -49,12 +57,15 @@ pub struct RequestFacts {
 }
 
 impl RequestFacts {
-    /// Returns the facts of a request that says nothing about the user. All fields are fail-closed.
+    /// Returns the facts of a request that says nothing about the user. The other inputs have their defaults.
     #[must_use]
     pub fn anonymous(service: Service) -> Self {
         Self {
             service,
+            purpose: ListPurpose::Feed,
+            local_hour: LocalHour::UNKNOWN,
             age_band: AgeBand::Unknown,
+            age_assurance: AgeAssurance::Declared,
             consent: Consent::None,
             toggle: PersonalizationToggle::Unset,
             gpc: GlobalPrivacyControl::Absent,
@@ -120,22 +131,14 @@ impl fmt::Display for EventPlacement {
 /// The intermediate results of a decision, for explanations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecisionTrace {
-    /// The age that the rules were applied to, in years.
+    /// The youngest age to assume, in years. An unknown age counts as 13 where the law doubts it, else as 18.
     pub age: u8,
-    /// The age rule of the effective policy.
-    pub cell: AgeRuleCell,
-    /// Whether the basis is satisfied.
-    pub is_basis_satisfied: bool,
-    /// The signals granted with or without the basis.
-    pub after_basis: SignalSet,
-    /// The signals left after the user's switch.
-    pub after_switch: SignalSet,
-    /// The signals left after the Global Privacy Control.
-    pub after_gpc: SignalSet,
-    /// The signals left after the consent to sensitive attributes.
-    pub after_sensitive: SignalSet,
-    /// The place where the profile may be read, before the variant is taken into account.
-    pub profile_read: ProfileRead,
+    /// The terms of the matching rules (step 3).
+    pub terms: CombinedTerms,
+    /// Whether the basis is met (step 4).
+    pub is_basis_met: bool,
+    /// The signals after step 5 and after suspensions. They decide which events are stored.
+    pub storable_signals: SignalSet,
 }
 
 /// The decision for one request.
@@ -147,8 +150,12 @@ pub struct Decision {
     pub variant: AlgorithmVariant,
     /// The place where the stored profile is read.
     pub profile_read: ProfileRead,
-    /// The place where events may be stored.
+    /// The place where a view may be stored.
     pub event_placement: EventPlacement,
+    /// The place of those events whose signal is granted. It is `None` without a stored signal.
+    pub linked_placement: EventPlacement,
+    /// The facts that were decided.
+    pub facts: RequestFacts,
     /// The reason codes, sorted by text.
     pub reasons: ReasonCodeSet,
     /// The packs that applied: the home's, the location's, then their ancestors.
@@ -174,31 +181,37 @@ impl Decision {
     /// Returns the fewest users behind a count that may be used.
     #[must_use]
     pub fn k_min(&self) -> u32 {
-        self.policy.fields().k_min.0
+        self.policy.limits.get(LimitKind::KMin)
     }
 
     /// Returns the minimum diversity of the slate, from 0 to 1.
     #[must_use]
     pub fn diversity_floor(&self) -> f32 {
-        self.policy.fields().diversity_floor.0.get()
+        self.policy.diversity_floor(&self.facts).get()
     }
 
     /// Returns the minimum shares of local items in the slate.
     #[must_use]
-    pub fn local_share(&self) -> &OriginQuotas {
-        &self.policy.fields().local_share
+    pub fn local_share(&self) -> OriginQuotas {
+        self.policy.local_share(&self.facts)
     }
 
     /// Returns the largest privacy budget (epsilon) of learning and other sums over users. `None` means that no pack
     /// sets a limit.
     #[must_use]
     pub fn epsilon_max(&self) -> Option<f64> {
-        self.policy.fields().dp_epsilon_max.0.map(PrivacyEpsilon::get)
+        self.policy.limits.dp_epsilon_max.map(PrivacyEpsilon::get)
     }
 
-    /// Returns the attributes that the ranking may not use as features.
+    /// Returns the operator's further duties for this request.
     #[must_use]
-    pub fn barred_attributes(&self) -> ExcludedAttributes {
-        self.policy.barred_attributes(self.granted_signals)
+    pub fn duties(&self) -> BTreeSet<&str> {
+        self.policy.duties(&self.facts)
+    }
+
+    /// Step 8: returns the place of an event that needs these stored signals to be linked.
+    #[must_use]
+    pub fn place_event(&self, needed: SignalSet) -> EventPlacement {
+        super::decide::place_event(needed, self.trace.storable_signals, &self.linked_placement)
     }
 }

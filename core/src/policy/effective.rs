@@ -1,191 +1,246 @@
-//! The effective policy: all fields that packs set, and how two policies combine by strictness.
+//! The effective policy: all rules and limits that hold together. It does steps 2 and 3 of a decision.
 
-use super::domains::DomainSet;
-use super::signal::{Signal, SignalSet};
-use crate::policy::age_matrix::{AgeMatrix, AgeRuleCell, PerService};
-use crate::policy::closed_enum::EnumSet;
-use crate::policy::lattice::{
-    ExcludedAttributes, LogRetentionDays, LowerBound, Obligations, OriginQuotas, PrivacyEpsilon,
-    Ratio, RemovedSignals, RequiredCopies, Strictness, UpperBound,
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+use super::terms::UNKNOWN_MINOR_AGE;
+use super::{
+    ADULT_AGE, AgeAssurance, AgeBand, AgeBound, AlgorithmVariant, LegalSource, LegalStatus,
+    LimitValues, ListPurpose, LocalHour, OriginQuotas, PackFile, PackRef, PackRule,
+    ProcessingBasis, Ratio, RequestFacts, RuleConditions, RuleTerms, ServiceSet, SignalCap,
+    SignalSet, Strictness,
 };
-use crate::policy::terms::{Oversight, SensitiveBasis, Transparency, UnknownAge};
 
-/// The `k_min` of STRICT, unless a pack in use asks for more.
-pub const STRICT_K_MIN: u32 = 1000;
+/// A rule with the age of consent of one place filled in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResolvedRule {
+    /// The pack that has the rule.
+    pub pack: PackRef,
+    /// The rule's position in that pack.
+    position: usize,
+    /// The value of `below`, in years.
+    pub below: Option<u8>,
+    /// The rule.
+    pub rule: Arc<PackRule>,
+}
 
-/// Declares the fields once, so that neither the meet nor the comparison can forget one.
-macro_rules! fields {
-    ($($(#[$doc:meta])* $name:ident: $of:ty = $path:literal, $top:expr, $strict:expr;)+) => {
-        /// The fields of a policy. The type of each field defines its order of strictness.
-        #[derive(Debug, Clone, PartialEq, Eq)]
-        pub struct PolicyFields {
-            $($(#[$doc])* pub $name: $of,)+
-        }
+/// The result of testing a rule against a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RuleMatch {
+    No,
+    Yes,
+    /// The rule matches only because the age is not sure enough.
+    UnsureAge,
+}
 
-        impl PolicyFields {
-            pub(crate) fn unrestricted() -> Self {
-                Self { $($name: $top,)+ }
-            }
+/// The terms about signals of all rules that match a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CombinedTerms {
+    /// The strictest basis.
+    pub basis: ProcessingBasis,
+    /// The signals allowed with any consent.
+    pub at_most: SignalSet,
+    /// The signals allowed while the basis is not met.
+    pub without: SignalSet,
+    /// Whether a rule with `below` matches.
+    pub has_age_rule: bool,
+    /// Whether such a rule matches only because the age is not sure enough.
+    pub has_unsure_age: bool,
+    /// Whether a rule with `hours` matches.
+    pub has_hours_rule: bool,
+}
 
-            fn strict() -> Self {
-                Self { $($name: $strict,)+ }
-            }
+/// The rules and limits of one or more packs. The default has none, and restricts nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct EffectivePolicy {
+    /// INVARIANT: sorted, and no rule stands twice.
+    rules: Vec<ResolvedRule>,
+    /// The winning limits.
+    pub limits: LimitValues,
+    /// The services on which a pack of schema 1 lets an unknown age count as 13, for the rules of all packs.
+    pub(crate) unknown_is_minor: ServiceSet,
+}
 
-            /// Returns the path of each field in a pack file, and its value as text.
-            #[must_use]
-            pub fn to_path_values(&self) -> Vec<(&'static str, String)> {
-                vec![$(($path, self.$name.to_string()),)+]
-            }
-        }
-
-        impl Strictness for PolicyFields {
-            fn meet(&self, other: &Self) -> Self {
-                Self { $($name: self.$name.meet(&other.$name),)+ }
-            }
-        }
-
-        /// Calls `visit` for each field of two policies.
-        ///
-        /// The arguments are the path in a pack file, whether new <= old, and whether old <= new. Both values follow
-        /// as text.
-        pub(crate) fn compare(
-            old: &PolicyFields,
-            new: &PolicyFields,
-            mut visit: impl FnMut(&'static str, bool, bool, String, String),
-        ) {
-            $(visit(
-                $path,
-                new.$name.is_at_least_as_strict_as(&old.$name),
-                old.$name.is_at_least_as_strict_as(&new.$name),
-                old.$name.to_string(),
-                new.$name.to_string(),
-            );)+
+static STRICT: LazyLock<EffectivePolicy> = LazyLock::new(|| {
+    let cap = |variant| Some(SignalCap::Variant(variant));
+    let plain_list = RuleTerms {
+        basis: Some(ProcessingBasis::ParentalOptIn),
+        without: cap(AlgorithmVariant::Editorial),
+        at_most: cap(AlgorithmVariant::Editorial),
+        ..RuleTerms::default()
+    };
+    let nothing = RuleTerms { at_most: cap(AlgorithmVariant::Silent), ..RuleTerms::default() };
+    let unasked = [ListPurpose::Notification, ListPurpose::Advertising].into_iter().collect();
+    let rule = |position, purpose, terms| {
+        let conditions = RuleConditions { purpose, ..RuleConditions::default() };
+        let source =
+            LegalSource { cite: "built in".to_owned(), status: LegalStatus::Settled, line: 0 };
+        ResolvedRule {
+            pack: PackRef::strict(),
+            position,
+            below: None,
+            rule: Arc::new(PackRule { conditions, terms, source }),
         }
     };
-}
-
-fields! {
-    /// The age rules, for each kind of service and age.
-    age_matrix: AgeMatrix = "age_rules", AgeMatrix::uniform(AgeRuleCell::unrestricted()), AgeMatrix::uniform(AgeRuleCell::STRICT);
-    /// The age group that an unknown age counts as.
-    unknown_age: PerService<UnknownAge> = "unknown_age",
-        PerService::uniform(UnknownAge::Adult), PerService::uniform(UnknownAge::Minor);
-    /// The basis that the use of sensitive attributes needs.
-    sensitive_basis: SensitiveBasis = "sensitive.basis",
-        SensitiveBasis::OptOut, SensitiveBasis::Excluded;
-    /// Attributes that are never features unless `sen` is granted.
-    sensitive_exclude: ExcludedAttributes = "sensitive.exclude", ExcludedAttributes::default(), ExcludedAttributes::All;
-    /// The signals that the Global Privacy Control removes.
-    removed_by_gpc: RemovedSignals = "signals.gpc", RemovedSignals::default(), RemovedSignals(SignalSet::PERSONALIZATION);
-    /// The signals that the user's switch removes.
-    removed_by_toggle_off: RemovedSignals = "signals.toggle_off",
-        RemovedSignals(SignalSet::PERSONALIZATION), RemovedSignals(SignalSet::PERSONALIZATION);
-    /// The domains where linked data may be stored.
-    store_in: DomainSet = "residency.store_in", DomainSet::all(), DomainSet::none();
-    /// The domains where linked data may be read.
-    process_in: DomainSet = "residency.process_in", DomainSet::all(), DomainSet::none();
-    /// The domains that must hold a copy.
-    primary_copy: RequiredCopies = "residency.primary_copy",
-        RequiredCopies(DomainSet::none()), RequiredCopies(DomainSet::all());
-    /// The days in which a request for access must be answered.
-    access_days: UpperBound<u32> = "rights.access_days", UpperBound(None), UpperBound(Some(1));
-    /// The days in which a user's data must be erased.
-    erasure_days: UpperBound<u32> = "rights.erasure_days", UpperBound(None), UpperBound(Some(1));
-    /// The days that an unused profile is kept.
-    profile_days: UpperBound<u32> = "retention.profile_days", UpperBound(None), UpperBound(Some(0));
-    /// The days that events are kept.
-    events_days: UpperBound<u32> = "retention.events_days", UpperBound(None), UpperBound(Some(0));
-    /// The days that decision logs are kept.
-    decision_log_days: LogRetentionDays = "retention.decision_log_days",
-        LogRetentionDays::default(), LogRetentionDays { min: 1, max: UpperBound(Some(30)) };
-    /// The information and options that users must get.
-    transparency: Obligations<Transparency> = "transparency",
-        Obligations(EnumSet::EMPTY), Obligations(EnumSet::all());
-    /// The operator's duties towards the authorities.
-    oversight: Obligations<Oversight> = "oversight", Obligations(EnumSet::EMPTY), Obligations(EnumSet::all());
-    /// The fewest users behind a released count.
-    k_min: LowerBound<u32> = "ranking.k_min", LowerBound(1), LowerBound(STRICT_K_MIN);
-    /// The minimum diversity of a slate.
-    diversity_floor: LowerBound<Ratio> = "ranking.diversity_floor",
-        LowerBound(Ratio::default()), LowerBound(Ratio::default());
-    /// The minimum shares of local items in a slate.
-    local_share: OriginQuotas = "ranking.local_share", OriginQuotas::default(), OriginQuotas::default();
-    /// The largest privacy budget of released aggregates.
-    dp_epsilon_max: UpperBound<PrivacyEpsilon> = "ranking.dp_epsilon_max", UpperBound(None), UpperBound(None);
-}
-
-/// A policy in force: the fields of one pack with its parents, or the meet of several packs.
-///
-/// INVARIANT: in every age rule, `signals_with_basis` includes `signals_without_basis`. `removed_by_toggle_off`
-/// includes at least [`SignalSet::PERSONALIZATION`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EffectivePolicy {
-    strict: bool,
-    fields: PolicyFields,
-}
+    EffectivePolicy {
+        rules: vec![rule(0, None, plain_list), rule(1, Some(unasked), nothing)],
+        ..EffectivePolicy::default()
+    }
+});
 
 impl EffectivePolicy {
-    /// Returns STRICT, the strictest policy. It holds for a place whose pack is unknown, unreadable or expired.
+    /// Returns STRICT. It holds for a place whose pack is unknown, unreadable or expired.
     #[must_use]
     pub fn strict() -> Self {
-        Self { strict: true, fields: PolicyFields::strict() }
+        STRICT.clone()
     }
 
-    /// Returns the laxest policy, without any rule.
-    #[must_use]
-    pub fn unrestricted() -> Self {
-        Self { strict: false, fields: PolicyFields::unrestricted() }
-    }
-
-    pub(crate) fn from_fields(fields: PolicyFields) -> Self {
-        Self { strict: false, fields }
-    }
-
-    /// Returns STRICT with the bounds of the packs in use: the largest `k_min` and the smallest privacy budget.
-    pub(crate) fn strictest_with_bounds<'a>(
-        packs: impl Iterator<Item = &'a EffectivePolicy>,
-    ) -> Self {
-        packs.fold(Self::strict(), |mut strict, pack| {
-            strict.fields.k_min = strict.fields.k_min.meet(&pack.fields.k_min);
-            strict.fields.dp_epsilon_max =
-                strict.fields.dp_epsilon_max.meet(&pack.fields.dp_epsilon_max);
-            strict
-        })
-    }
-
-    /// Returns whether this is STRICT.
-    #[must_use]
-    pub fn is_strict(&self) -> bool {
-        self.strict
-    }
-
-    /// Returns the fields. STRICT has values for them too.
-    #[must_use]
-    pub fn fields(&self) -> &PolicyFields {
-        &self.fields
-    }
-
-    /// Returns whether `allowed` contains all domains that must hold a copy of an event or profile.
-    pub(crate) fn allows_required_copies(&self, allowed: &DomainSet) -> bool {
-        self.fields.primary_copy.0.is_subset(allowed)
-    }
-
-    /// Returns the attributes that a ranking with these signals may not use as features.
-    #[must_use]
-    pub fn barred_attributes(&self, granted: SignalSet) -> ExcludedAttributes {
-        match granted.contains(Signal::Sensitive) {
-            true => ExcludedAttributes::default(),
-            false => self.fields.sensitive_exclude.clone(),
+    /// Returns the policy of a pack and its ancestors, from the pack itself upwards.
+    pub(crate) fn from_chain(chain: &[Arc<PackFile>]) -> Self {
+        let consent_age = chain.iter().find_map(|file| file.consent_age());
+        let to_years = |bound| match bound {
+            AgeBound::Years(years) => years,
+            AgeBound::ConsentAge => consent_age.map_or(ADULT_AGE, |age| age.years),
+        };
+        let mut policy = Self::default();
+        for file in chain {
+            let pack = PackRef::from_file(file);
+            policy.rules.extend(file.rules().iter().enumerate().map(|(position, rule)| {
+                ResolvedRule {
+                    pack: pack.clone(),
+                    position,
+                    below: rule.conditions.below.map(to_years),
+                    rule: Arc::clone(rule),
+                }
+            }));
+            policy.limits =
+                file.limits().iter().fold(policy.limits, |met, entry| met.meet(&entry.values));
+            if let Some(translation) = &file.content.translation {
+                policy.unknown_is_minor =
+                    policy.unknown_is_minor.union(translation.unknown_is_minor);
+            }
         }
+        policy.with_sorted_rules()
+    }
+
+    fn with_sorted_rules(mut self) -> Self {
+        self.rules
+            .sort_by(|a, b| (&a.pack, a.position, a.below).cmp(&(&b.pack, b.position, b.below)));
+        self.rules.dedup();
+        self
+    }
+
+    /// Returns all rules, by pack and in the order of their files.
+    #[must_use]
+    pub fn rules(&self) -> &[ResolvedRule] {
+        &self.rules
+    }
+
+    /// Step 2: tests one rule.
+    pub(crate) fn test_rule(&self, resolved: &ResolvedRule, facts: &RequestFacts) -> RuleMatch {
+        let conditions = &resolved.rule.conditions;
+        if conditions.service.is_some_and(|named| !named.contains(facts.service))
+            || conditions.purpose.is_some_and(|named| !named.contains(facts.purpose))
+            || conditions.hours.is_some_and(|hours| !hours.contains(facts.local_hour))
+        {
+            return RuleMatch::No;
+        }
+        let age = facts.age_band.lower_bound().unwrap_or(ADULT_AGE);
+        let Some(below) = resolved.below.filter(|below| age >= *below) else {
+            return RuleMatch::Yes;
+        };
+        let needed = conditions.proof_needed.unwrap_or(AgeAssurance::None);
+        let is_unsure = match facts.age_band {
+            AgeBand::Unknown => {
+                needed > AgeAssurance::None
+                    || below > UNKNOWN_MINOR_AGE && self.unknown_is_minor.contains(facts.service)
+            }
+            _ => facts.age_assurance < needed,
+        };
+        if is_unsure { RuleMatch::UnsureAge } else { RuleMatch::No }
+    }
+
+    /// Iterates over the rules that match a request.
+    pub fn matching_rules<'a>(
+        &'a self,
+        facts: &RequestFacts,
+    ) -> impl Iterator<Item = &'a ResolvedRule> + use<'a> {
+        let facts = *facts;
+        self.rules.iter().filter(move |rule| self.test_rule(rule, &facts) != RuleMatch::No)
+    }
+
+    /// Step 3: puts the terms about signals together.
+    #[must_use]
+    pub fn combine_terms(&self, facts: &RequestFacts) -> CombinedTerms {
+        let all = SignalSet::all();
+        let mut met = CombinedTerms {
+            basis: ProcessingBasis::Free,
+            at_most: all,
+            without: all,
+            has_age_rule: false,
+            has_unsure_age: false,
+            has_hours_rule: false,
+        };
+        for resolved in &self.rules {
+            let result = self.test_rule(resolved, facts);
+            if result == RuleMatch::No {
+                continue;
+            }
+            let PackRule { conditions, terms, .. } = &*resolved.rule;
+            met.basis = met.basis.min(terms.basis.unwrap_or(ProcessingBasis::Free));
+            met.at_most = met.at_most.intersection(terms.at_most.map_or(all, SignalCap::signals));
+            met.without = met.without.intersection(terms.without.map_or(all, SignalCap::signals));
+            met.has_age_rule |= resolved.below.is_some();
+            met.has_unsure_age |= result == RuleMatch::UnsureAge;
+            met.has_hours_rule |= conditions.hours.is_some();
+        }
+        CombinedTerms { without: met.without.intersection(met.at_most), ..met }
+    }
+
+    pub(crate) fn diversity_floor(&self, facts: &RequestFacts) -> Ratio {
+        self.matching_rules(facts)
+            .filter_map(|found| found.rule.terms.diversity_floor)
+            .max()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn local_share(&self, facts: &RequestFacts) -> OriginQuotas {
+        let shares = self.matching_rules(facts).map(|found| &found.rule.terms.local_share);
+        shares
+            .filter(|shares| !shares.0.is_empty())
+            .fold(OriginQuotas::default(), |met, shares| met.meet(shares))
+    }
+
+    pub(crate) fn duties(&self, facts: &RequestFacts) -> BTreeSet<&str> {
+        self.matching_rules(facts)
+            .flat_map(|found| &found.rule.terms.duties)
+            .map(String::as_str)
+            .collect()
+    }
+
+    /// Keeps one of all hours that no rule tells apart.
+    pub(crate) fn select_distinct_hours(
+        &self,
+        hours: impl Iterator<Item = LocalHour>,
+    ) -> Vec<LocalHour> {
+        let ranges: Vec<_> =
+            self.rules.iter().filter_map(|found| found.rule.conditions.hours).collect();
+        let mut patterns = BTreeSet::<Vec<bool>>::new();
+        hours
+            .filter(|hour| {
+                patterns.insert(ranges.iter().map(|range| range.contains(*hour)).collect())
+            })
+            .collect()
     }
 }
 
 impl Strictness for EffectivePolicy {
     fn meet(&self, other: &Self) -> Self {
-        match (self.strict, other.strict) {
-            (true, false) => self.clone(),
-            (false, true) => other.clone(),
-            (strict, _) => Self { strict, fields: self.fields.meet(&other.fields) },
+        Self {
+            rules: self.rules.iter().chain(&other.rules).cloned().collect(),
+            limits: self.limits.meet(&other.limits),
+            unknown_is_minor: self.unknown_is_minor.union(other.unknown_is_minor),
         }
+        .with_sorted_rules()
     }
 }

@@ -3,13 +3,13 @@
 //! `a <= b` means that `a` is at least as strict as `b`. Every type here is a chain, a set ordered by inclusion in
 //! one direction, or a product of those. So [`Strictness::meet`] is commutative, associative and idempotent.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use super::domains::DomainSet;
 use super::signal::SignalSet;
-use crate::policy::closed_enum::{ClosedEnum, EnumSet};
-use crate::policy::terms::{EventClass, ProcessingBasis, SensitiveBasis, UnknownAge};
+use crate::policy::closed_enum::words;
+use crate::policy::terms::ProcessingBasis;
 
 /// A value that can be compared and combined by strictness. Mathematically it is a meet-semilattice.
 pub trait Strictness: Clone + PartialEq {
@@ -23,16 +23,11 @@ pub trait Strictness: Clone + PartialEq {
     }
 }
 
-macro_rules! chain {
-    ($($word:ty),*) => {$(
-        impl Strictness for $word {
-            fn meet(&self, other: &Self) -> Self {
-                (*self).min(*other)
-            }
-        }
-    )*};
+impl Strictness for ProcessingBasis {
+    fn meet(&self, other: &Self) -> Self {
+        (*self).min(*other)
+    }
 }
-chain!(ProcessingBasis, EventClass, UnknownAge, SensitiveBasis);
 
 /// Granted signals: fewer are stricter.
 impl Strictness for SignalSet {
@@ -48,104 +43,9 @@ impl Strictness for DomainSet {
     }
 }
 
-/// The signals that a user's choice removes. More are stricter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct RemovedSignals(pub SignalSet);
-
-impl Strictness for RemovedSignals {
-    fn meet(&self, other: &Self) -> Self {
-        Self(self.0.union(other.0))
-    }
-}
-
-impl fmt::Display for RemovedSignals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// The duties of an operator. More are stricter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Obligations<T: ClosedEnum>(pub EnumSet<T>);
-
-impl<T: ClosedEnum> Strictness for Obligations<T> {
-    fn meet(&self, other: &Self) -> Self {
-        Self(self.0.union(other.0))
-    }
-}
-
-impl<T: ClosedEnum> fmt::Display for Obligations<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// The domains that must hold a copy. More are stricter.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RequiredCopies(pub DomainSet);
-
-impl Strictness for RequiredCopies {
-    fn meet(&self, other: &Self) -> Self {
-        Self(self.0.union(&other.0))
-    }
-}
-
-impl fmt::Display for RequiredCopies {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// The attributes that may not be features. More are stricter.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ExcludedAttributes {
-    /// Every attribute.
-    All,
-    /// Only these attributes.
-    Only(BTreeSet<Box<str>>),
-}
-
-impl ExcludedAttributes {
-    /// Returns whether the attribute is excluded.
-    #[must_use]
-    pub fn contains(&self, attribute: &str) -> bool {
-        match self {
-            Self::All => true,
-            Self::Only(named) => named.contains(attribute),
-        }
-    }
-}
-
-impl Default for ExcludedAttributes {
-    fn default() -> Self {
-        Self::Only(BTreeSet::new())
-    }
-}
-
-impl Strictness for ExcludedAttributes {
-    fn meet(&self, other: &Self) -> Self {
-        match (self, other) {
-            (Self::Only(a), Self::Only(b)) => Self::Only(a | b),
-            _ => Self::All,
-        }
-    }
-}
-
-impl fmt::Display for ExcludedAttributes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::All => f.write_str("all"),
-            Self::Only(named) if named.is_empty() => f.write_str("none"),
-            Self::Only(named) => {
-                f.write_str(&named.iter().map(|n| &**n).collect::<Vec<_>>().join(" "))
-            }
-        }
-    }
-}
-
 /// A minimum. A larger one is stricter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LowerBound<T>(pub T);
+pub(crate) struct LowerBound<T>(pub(crate) T);
 
 impl<T: Ord + Copy> Strictness for LowerBound<T> {
     fn meet(&self, other: &Self) -> Self {
@@ -161,7 +61,7 @@ impl<T: fmt::Display> fmt::Display for LowerBound<T> {
 
 /// A maximum. A smaller one is stricter, and `None` is the laxest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct UpperBound<T>(pub Option<T>);
+pub(crate) struct UpperBound<T>(pub(crate) Option<T>);
 
 impl<T: Ord + Copy> Strictness for UpperBound<T> {
     fn meet(&self, other: &Self) -> Self {
@@ -178,45 +78,6 @@ impl<T: fmt::Display> fmt::Display for UpperBound<T> {
             Some(most) => most.fmt(f),
             None => f.write_str("no limit"),
         }
-    }
-}
-
-/// The days that decision logs are kept. A range inside another one is stricter.
-///
-/// Each bound is combined by itself, so the two can cross. [`LogRetentionDays::effective_bounds`] returns the bounds
-/// that apply then.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LogRetentionDays {
-    /// The fewest days.
-    pub min: u32,
-    /// The most days.
-    pub max: UpperBound<u32>,
-}
-
-impl LogRetentionDays {
-    /// Returns whether no number of days satisfies both bounds.
-    #[must_use]
-    pub fn is_empty(self) -> bool {
-        self.max.0.is_some_and(|max| max < self.min)
-    }
-
-    /// Returns the bounds that apply. If they cross, both are the minimum number of days.
-    #[must_use]
-    pub fn effective_bounds(self) -> (u32, Option<u32>) {
-        (self.min, self.max.0.map(|max| max.max(self.min)))
-    }
-}
-
-impl Strictness for LogRetentionDays {
-    fn meet(&self, other: &Self) -> Self {
-        Self { min: self.min.max(other.min), max: self.max.meet(&other.max) }
-    }
-}
-
-impl fmt::Display for LogRetentionDays {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (min, max) = self.effective_bounds();
-        write!(f, "[{min}, {}]", UpperBound(max))
     }
 }
 
@@ -361,5 +222,47 @@ impl fmt::Display for OriginQuotas {
         }
         let shown: Vec<_> = self.0.iter().map(|(name, share)| format!("{name} {share}")).collect();
         f.write_str(&shown.join(", "))
+    }
+}
+
+words! {
+    /// The change of strictness from an old policy to a new one.
+    pub StrictnessChange, "change" {
+        /// Both are equal.
+        Same = "same",
+        /// The new one is stricter. It needs one approver.
+        Tightening = "tightening",
+        /// The new one is laxer. It needs two approvers, a reason and a delay.
+        Loosening = "loosening",
+        /// The new one is stricter in one part and laxer in another. It is treated as a loosening.
+        Incomparable = "incomparable",
+    }
+}
+
+impl StrictnessChange {
+    /// Returns the change from the two halves of a comparison.
+    #[must_use]
+    pub fn from_comparison(new_le_old: bool, old_le_new: bool) -> Self {
+        match (new_le_old, old_le_new) {
+            (true, true) => Self::Same,
+            (true, false) => Self::Tightening,
+            (false, true) => Self::Loosening,
+            (false, false) => Self::Incomparable,
+        }
+    }
+
+    /// Combines the changes of two fields into one.
+    #[must_use]
+    pub fn combine(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Same, change) | (change, Self::Same) => change,
+            (a, b) if a == b => a,
+            _ => Self::Incomparable,
+        }
+    }
+
+    /// Compares two values of one type.
+    pub fn compare_values<T: Strictness>(old: &T, new: &T) -> Self {
+        Self::from_comparison(new.is_at_least_as_strict_as(old), old.is_at_least_as_strict_as(new))
     }
 }

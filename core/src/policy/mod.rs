@@ -4,56 +4,61 @@
 //! compiled. [`decide`] takes a set and the [`DecisionInput`] of one request, and returns a [`Decision`]. It can't
 //! fail. It can only refuse, with reasons.
 //!
-//! Policies are ordered by strictness ([`Strictness`]), between [`EffectivePolicy::strict`] and
-//! [`EffectivePolicy::unrestricted`]. If the laws of two places apply, their *meet* holds: the stricter value of each
-//! field. While a new version rolls out, the meet of both versions holds ([`PackSet::for_rollout`]).
+//! A pack is a list of rules that only restrict. The matching rules of the home and of the location all hold. While a
+//! new version rolls out, the rules of both versions hold ([`PackSet::for_rollout`]).
 //!
-//! A policy grants signals ([`Signal`]). They determine the [`AlgorithmVariant`]. So no operator and no app can
+//! The rules leave signals ([`Signal`]). They determine the [`AlgorithmVariant`]. So no operator and no app can
 //! choose a variant that the law forbids.
 
-mod age_matrix;
+mod cases;
 mod closed_enum;
 mod decide;
 mod decision;
-mod diff;
 mod domains;
 mod effective;
 mod file;
 mod lattice;
+mod limits;
 mod reason_code;
+mod rule;
 mod set;
 mod signal;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod wording;
 
-pub use age_matrix::{AgeMatrix, AgeRuleCell, PerService};
+pub use cases::{
+    ANSWER_COLUMNS, CaseColumns, CasePattern, CounterExample, ExpectedAnswer, PolicyCase,
+    decision_to_cells, shipped_cases,
+};
 pub use closed_enum::{ClosedEnum, EnumSet, ParseEnumError};
-pub use decide::{decide, decide_with, upper_bound};
+pub use decide::{decide, decide_with};
 pub use decision::{
     Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
     RequestFacts,
 };
-pub use diff::{FieldChange, StrictnessChange, classify_policy_change, diff_policies};
 pub use domains::DomainSet;
-pub use effective::{EffectivePolicy, PolicyFields, STRICT_K_MIN};
+pub use effective::{CombinedTerms, EffectivePolicy, ResolvedRule};
 pub use file::{
-    AgeRule, ConnectingFactorSet, DelegatedField, LegalBasis, PACK_BYTES_MAX, PackError,
-    PackErrors, PackFile, PackHash, REVIEW_GRACE_DAYS, STRICT_ID, StartAge, TransferMechanism,
+    ConsentAge, PACK_BYTES_MAX, PACK_FIELDS, PackError, PackErrors, PackFile, PackHash,
+    PackTransfer, REVIEW_GRACE_DAYS, STRICT_ID, TranslationNote,
 };
-pub use lattice::{
-    ExcludedAttributes, LogRetentionDays, LowerBound, Obligations, OriginQuotas, PrivacyEpsilon,
-    Ratio, RemovedSignals, RequiredCopies, Strictness, UpperBound,
-};
+pub use lattice::{OriginQuotas, PrivacyEpsilon, Ratio, Strictness, StrictnessChange};
+pub use limits::{LimitKind, LimitValues, PackLimits};
 pub use reason_code::{ReasonCode, ReasonCodeSet};
+pub use rule::{
+    AgeBound, HourRange, LegalSource, PackRule, RuleConditions, RuleTerms, SignalCap, YEARS_MAX,
+};
 pub use set::{
-    ApplicableLaw, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
-    PackSetErrorKind, PackSetErrors, PackSource, PackWarning, ResolvedPack, StrictReason,
-    WarningKind, diff_packs,
+    ApplicableLaw, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
+    PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, ResolvedPack,
+    StrictReason, Suspension, SuspensionScope, SuspensionTarget, WarningKind, compare_sets,
+    diff_packs, diff_sets,
 };
 pub use signal::{AlgorithmVariant, Signal, SignalSet};
 pub use terms::{
-    ADULT_AGE, AgeBand, ConnectingFactor, Consent, EventClass, LegalStatus, Oversight,
-    PersonalizationToggle, ProcessingBasis, ProfileRead, SensitiveBasis, SensitiveConsent, Service,
-    ServiceSet, TransferMechanismKind, Transparency, UnknownAge,
+    ADULT_AGE, AgeAssurance, AgeBand, Consent, LegalStatus, ListPurpose, LocalHour,
+    PersonalizationToggle, ProcessingBasis, ProfileRead, SensitiveConsent, Service, ServiceSet,
 };
+pub use wording::{DecisionStep, LawSentence, explain_decision};

@@ -4,8 +4,8 @@ use crate::policy::closed_enum::{EnumSet, words};
 
 words! {
     /// A reason for a decision. The codes are ordered by text.
-    ReasonCode, "reason code" {
-        /// The age is unknown, and the packs say that it counts as a minor's.
+    pub ReasonCode, "reason code" {
+        /// A rule for minors matches only because the age is not sure enough.
         AgeUnknownMinor = "AGE_UNKNOWN_MINOR",
         /// Allowed by consent.
         BasisConsent = "BASIS_CONSENT",
@@ -17,13 +17,15 @@ words! {
         BasisParental = "BASIS_PARENTAL",
         /// Consent is needed, and there is none.
         ConsentMissing = "CONSENT_MISSING",
+        /// Consent would change nothing.
+        ConsentNoEffect = "CONSENT_NO_EFFECT",
         /// Consent was refused.
         ConsentRefused = "CONSENT_REFUSED",
         /// Consent was withdrawn.
         ConsentWithdrawn = "CONSENT_WITHDRAWN",
         /// Neither law lets the profile be read, here or at home.
         ExportBarred = "EXPORT_BARRED",
-        /// The Global Privacy Control was sent, and the packs give it effect.
+        /// The Global Privacy Control was sent.
         GpcHonored = "GPC_HONOURED",
         /// The home domain does not answer.
         HomeUnreachable = "HOME_UNREACHABLE",
@@ -31,12 +33,12 @@ words! {
         StrictestLawApplied = "JUR_STRICTEST",
         /// The home or the location has no usable pack.
         JurisdictionUnknown = "JUR_UNKNOWN",
-        /// The user's age changes the rule.
+        /// The user is below 18, or a rule with `below` matches.
         MinorRule = "MINOR_RULE",
         /// A guardian's consent is needed, and there is none.
         ParentalRequired = "PARENTAL_REQUIRED",
-        /// No use is allowed at all.
-        ProfileForbidden = "PROFILE_FORBIDDEN",
+        /// A rule with `hours` matches, and nothing is sent.
+        QuietHours = "QUIET_HOURS",
         /// The profile was read at home, and only the slate was sent.
         ScoredAtHome = "SCORED_AT_HOME",
         /// Sensitive attributes were left out.
@@ -47,6 +49,8 @@ words! {
         StoreBarred = "STORE_BARRED",
         /// The event waits, sealed, for the home domain.
         StoreBuffered = "STORE_BUFFERED",
+        /// A suspension took signals away.
+        Suspended = "SUSPENDED",
         /// The user switched personalization off.
         PersonalizationOff = "USER_OFF",
     }

@@ -4,7 +4,9 @@ use crate::policy::closed_enum::{ClosedEnum, EnumSet, words};
 
 words! {
     /// A kind of data that a ranking may read.
-    Signal, "signal" {
+    pub Signal, "signal" {
+        /// The catalog, and the items that editors put first.
+        Catalog = "cat",
         /// Counts over at least `k_min` users.
         Aggregate = "agg",
         /// Data of this request: the item in view, query, language, approximate place and device class. It is not
@@ -12,7 +14,9 @@ words! {
         Context = "ctx",
         /// Behavior in this session, in memory only.
         Session = "ses",
-        /// Stored explicit choices: follows, declared interests, ratings, blocks.
+        /// The sources that the user follows.
+        Follows = "fol",
+        /// Declared interests and ratings.
         Explicit = "exp",
         /// Stored behavior, and interests inferred from it.
         Behavior = "beh",
@@ -27,29 +31,39 @@ words! {
 pub type SignalSet = EnumSet<Signal>;
 
 impl SignalSet {
-    /// The stored signals: `exp`, `beh`, `xpt` and `sen`.
-    pub const STORED: Self = Self::from_bits(0b111_1000);
+    /// The stored signals: `fol`, `exp`, `beh`, `xpt` and `sen`.
+    pub const STORED: Self = Self::from_bits(0b1_1111_0000);
     /// The signals that the user's switch always removes: the stored signals and `ses`.
-    pub const PERSONALIZATION: Self = Self::from_bits(0b111_1100);
+    pub const PERSONALIZATION: Self = Self::from_bits(0b1_1111_1000);
+
+    /// Returns the set without these signals.
+    #[must_use]
+    pub fn without(self, signals: &[Signal]) -> Self {
+        self.difference(signals.iter().copied().collect())
+    }
 }
 
 words! {
     /// A kind of ranking, by the data that it uses. The variant that uses the most comes first.
-    AlgorithmVariant, "variant" {
+    pub AlgorithmVariant, "variant" {
         /// Uses all stored data, including sensitive attributes.
         ProfileFull = "profile_full",
         /// Uses stored behavior and choices.
         ProfileStandard = "profile_std",
         /// Uses only stored explicit choices.
         ExplicitOnly = "explicit_only",
+        /// Lists followed sources, newest first, and then items as `contextual` does.
+        Following = "following",
         /// Uses only this session.
         SessionOnly = "session_only",
         /// Uses only this request.
         Contextual = "contextual",
         /// Uses popularity among at least `k_min` users.
         PopularK = "popular_k",
-        /// Shows the editors' choice. It needs no signal.
+        /// Shows the editors' choice.
         Editorial = "editorial",
+        /// Sends nothing.
+        Silent = "silent",
     }
 }
 
@@ -58,13 +72,15 @@ impl AlgorithmVariant {
     #[must_use]
     pub const fn required_signals(self) -> SignalSet {
         SignalSet::from_bits(match self {
-            Self::ProfileFull => 0b101_1111,
-            Self::ProfileStandard => 0b001_1111,
-            Self::ExplicitOnly => 0b000_1011,
-            Self::SessionOnly => 0b000_0111,
-            Self::Contextual => 0b000_0011,
-            Self::PopularK => 0b000_0001,
-            Self::Editorial => 0,
+            Self::ProfileFull => 0b1_0111_1111,
+            Self::ProfileStandard => 0b0_0111_1111,
+            Self::ExplicitOnly => 0b0_0011_0111,
+            Self::Following => 0b0_0001_0111,
+            Self::SessionOnly => 0b0_0000_1111,
+            Self::Contextual => 0b0_0000_0111,
+            Self::PopularK => 0b0_0000_0011,
+            Self::Editorial => 0b0_0000_0001,
+            Self::Silent => 0,
         })
     }
 
@@ -81,7 +97,7 @@ impl AlgorithmVariant {
             .iter()
             .copied()
             .find(|variant| variant.required_signals().is_subset(granted))
-            .unwrap_or(Self::Editorial)
+            .unwrap_or(Self::Silent)
     }
 }
 
@@ -96,24 +112,26 @@ mod tests {
     #[test]
     fn the_table_of_variants() {
         for (variant, needs, reads) in [
-            (AlgorithmVariant::ProfileFull, "agg ctx ses exp beh sen", true),
-            (AlgorithmVariant::ProfileStandard, "agg ctx ses exp beh", true),
-            (AlgorithmVariant::ExplicitOnly, "agg ctx exp", true),
-            (AlgorithmVariant::SessionOnly, "agg ctx ses", false),
-            (AlgorithmVariant::Contextual, "agg ctx", false),
-            (AlgorithmVariant::PopularK, "agg", false),
-            (AlgorithmVariant::Editorial, "", false),
+            (AlgorithmVariant::ProfileFull, "cat agg ctx ses fol exp beh sen", true),
+            (AlgorithmVariant::ProfileStandard, "cat agg ctx ses fol exp beh", true),
+            (AlgorithmVariant::ExplicitOnly, "cat agg ctx fol exp", true),
+            (AlgorithmVariant::Following, "cat agg ctx fol", true),
+            (AlgorithmVariant::SessionOnly, "cat agg ctx ses", false),
+            (AlgorithmVariant::Contextual, "cat agg ctx", false),
+            (AlgorithmVariant::PopularK, "cat agg", false),
+            (AlgorithmVariant::Editorial, "cat", false),
+            (AlgorithmVariant::Silent, "", false),
         ] {
             assert_eq!(variant.required_signals(), set(needs), "{variant}");
             assert_eq!(variant.reads_profile(), reads, "{variant}");
         }
-        assert_eq!(SignalSet::STORED, set("exp beh xpt sen"));
-        assert_eq!(SignalSet::PERSONALIZATION, set("ses exp beh xpt sen"));
+        assert_eq!(SignalSet::STORED, set("fol exp beh xpt sen"));
+        assert_eq!(SignalSet::PERSONALIZATION, set("ses fol exp beh xpt sen"));
     }
 
     #[test]
     fn fewer_signals_only_move_down_the_table() {
-        for bits in 0..128 {
+        for bits in 0..512 {
             let granted = SignalSet::from_bits(bits);
             for less in Signal::ALL {
                 let fewer = granted.difference(EnumSet::from_iter([*less]));

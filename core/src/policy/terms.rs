@@ -1,12 +1,10 @@
 //! The enums that packs and requests use. Ordered ones are declared from strict to lax.
 
-use crate::policy::closed_enum::{EnumSet, words};
+use crate::policy::closed_enum::{EnumSet, ParseEnumError, words};
 
 words! {
-    /// The basis that the use of stored data needs (`age_rules.basis`), from strict to lax.
-    ProcessingBasis, "basis" {
-        /// No use is allowed.
-        Forbidden = "forbidden",
+    /// The basis that the use of stored data needs, from strict to lax.
+    pub ProcessingBasis, "basis" {
         /// Use needs a guardian's consent.
         ParentalOptIn = "parental_opt_in",
         /// Use needs consent.
@@ -18,50 +16,45 @@ words! {
     }
 }
 words! {
-    /// The allowed use of an event, from strict to lax.
-    EventClass, "event class" {
-        /// The event may not be used.
-        None = "none",
-        /// The event may feed counters, without a link to the user. They are released only from `k_min` users on.
-        Aggregate = "aggregate",
-        /// The event may feed the user's profile and the learning of vectors and lists.
-        Linked = "linked",
-    }
-}
-words! {
-    /// The age group that a user of unknown age counts as, from strict to lax.
-    UnknownAge, "unknown_age" {
-        /// The user counts as 13 years old.
-        Minor = "minor",
-        /// The user counts as 18 years old.
-        Adult = "adult",
-    }
-}
-words! {
-    /// The basis that the use of sensitive attributes needs, from strict to lax.
-    SensitiveBasis, "sensitive.basis" {
-        /// They are never used.
-        Excluded = "excluded",
-        /// Use needs explicit consent.
-        Explicit = "explicit",
-        /// Use is allowed unless the user refuses.
-        OptOut = "opt_out",
-    }
-}
-words! {
     /// The kind of service that sends the request.
-    Service, "service" {
+    pub Service, "service" {
         /// Any other service.
         General = "general",
         /// A social network.
         Social = "social",
         /// A very large online platform.
         VeryLargePlatform = "vlop",
+        /// Video on demand.
+        VideoOnDemand = "vod",
+    }
+}
+words! {
+    /// The use that an app makes of a list.
+    pub ListPurpose, "purpose" {
+        /// The user asked for the list.
+        Feed = "feed",
+        /// The app pushes the list to the user.
+        Notification = "notification",
+        /// The list is advertising.
+        Advertising = "advertising",
+    }
+}
+words! {
+    /// The certainty of an age, from unsure to sure.
+    pub AgeAssurance, "age_assurance" {
+        /// A guess.
+        None = "none",
+        /// The user says so.
+        Declared = "declared",
+        /// Estimated from a face, or from the use of an account.
+        Estimated = "estimated",
+        /// A document or a trusted party says so.
+        Verified = "verified",
     }
 }
 words! {
     /// The age band of the user, as the token claims it.
-    AgeBand, "age_band" {
+    pub AgeBand, "age_band" {
         /// Below 12.
         UpTo11 = "0-11",
         /// 12.
@@ -82,7 +75,7 @@ words! {
 }
 words! {
     /// The user's consent to the use of stored data.
-    Consent, "consent" {
+    pub Consent, "consent" {
         /// The user was never asked or never answered.
         None = "none",
         /// The user consented.
@@ -97,7 +90,7 @@ words! {
 }
 words! {
     /// The user's switch for personalization. Switching it on is not consent.
-    PersonalizationToggle, "toggle" {
+    pub PersonalizationToggle, "toggle" {
         /// The user never touched the switch.
         Unset = "unset",
         /// The user wants personalization.
@@ -108,7 +101,7 @@ words! {
 }
 words! {
     /// The user's consent to the use of sensitive attributes.
-    SensitiveConsent, "sensitive_consent" {
+    pub SensitiveConsent, "sensitive_consent" {
         /// No sensitive attribute is known.
         NotApplicable = "na",
         /// The user was not asked.
@@ -121,7 +114,7 @@ words! {
 }
 words! {
     /// The place where the stored profile may be read.
-    ProfileRead, "profile_read" {
+    pub ProfileRead, "profile_read" {
         /// At the request's location.
         Location = "edge",
         /// Only in the home domain. The request is sent there, and the slate comes back.
@@ -131,114 +124,12 @@ words! {
     }
 }
 words! {
-    /// The connecting factor: the reason why a pack applies to a request.
-    ConnectingFactor, "applies" {
-        /// The user lives in the jurisdiction.
-        Resident = "resident",
-        /// The request is made in the jurisdiction.
-        Present = "present",
-    }
-}
-words! {
     /// The legal certainty of a rule.
-    LegalStatus, "status" {
+    pub LegalStatus, "status" {
         /// The reading of the law is settled.
         Settled = "firm",
         /// Reasonable lawyers disagree.
         Disputed = "differs",
-    }
-}
-words! {
-    /// The legal ground for sending data to another domain.
-    TransferMechanismKind, "mechanism" {
-        /// The destination is recognized as protecting data well enough.
-        Adequacy = "adequacy",
-        /// Standard contractual clauses.
-        StandardClauses = "scc",
-        /// The United Kingdom's transfer agreement or addendum.
-        UkTransferAgreement = "idta",
-        /// Binding corporate rules.
-        BindingRules = "binding_rules",
-        /// Another contract that binds the receiver.
-        Contract = "contract",
-        /// A certified receiver.
-        Certification = "certification",
-        /// The sender stays accountable.
-        Accountability = "accountability",
-        /// The law sets no condition for these destinations.
-        Unrestricted = "unrestricted",
-    }
-}
-words! {
-    /// The information and options that users must get.
-    Transparency, "transparency" {
-        /// A notice of purposes and of the kinds of data used.
-        PurposeNotice = "purpose_notice",
-        /// The main parameters of the ranking, and their relative weight.
-        MainParameters = "main_parameters",
-        /// An option that is not based on profiling.
-        NonProfiledOption = "non_profiled_option",
-        /// A switch that can be reached directly from the slate, and that stays as it was set.
-        SwitchInReach = "switch_in_reach",
-        /// A notice that recommendation technology is in use.
-        RecommendationNotice = "recommendation_notice",
-        /// Published rules: principles, sources of data, mechanism, contact.
-        PublishedRules = "published_rules",
-        /// A notice that profiling functions exist, and how to turn them on.
-        ProfilingNotice = "profiling_notice",
-        /// The data, reasons and main factors of a decision, on request.
-        DecisionExplanation = "decision_explanation",
-        /// A summary of the data held and of its receivers, on request.
-        DataSummary = "data_summary",
-        /// A way to see and delete the tags that make up a profile.
-        TagControl = "tag_control",
-        /// A display that shows whether an opt-out signal was honored.
-        SignalDisplay = "signal_display",
-        /// The time for which each kind of data is kept.
-        RetentionNotice = "retention_notice",
-    }
-}
-words! {
-    /// The operator's duties towards the authorities.
-    Oversight, "oversight" {
-        /// Records of processing.
-        Records = "records",
-        /// An assessment of the impact on people.
-        ImpactAssessment = "impact_assessment",
-        /// An assessment of systemic risks, and their mitigation.
-        SystemicRisk = "systemic_risk",
-        /// An audit by someone independent, at set intervals.
-        IndependentAudit = "independent_audit",
-        /// Access for vetted researchers and the regulator.
-        ResearcherAccess = "researcher_access",
-        /// An officer or function for compliance.
-        ComplianceOfficer = "compliance_officer",
-        /// A person who reviews a contested decision.
-        HumanReview = "human_review",
-        /// A risk assessment for children.
-        ChildRisk = "child_risk",
-        /// Filing of the algorithm with the regulator.
-        AlgorithmFiling = "algorithm_filing",
-        /// Logs of processing kept apart, for at least a year.
-        ProcessingLogs = "processing_logs",
-        /// A register of incidents.
-        IncidentRegister = "incident_register",
-        /// An assessment before data leaves.
-        TransferAssessment = "transfer_assessment",
-        /// Records of transfers and of disclosures.
-        TransferRecords = "transfer_records",
-        /// A notice to the regulator before data leaves.
-        TransferNotice = "transfer_notice",
-        /// Records of destruction.
-        DestructionRecords = "destruction_records",
-        /// Records of users' requests.
-        RequestRecords = "request_records",
-        /// A written security program.
-        SecurityProgram = "security_programme",
-        /// A way to complain, with records of it.
-        Complaints = "complaints",
-        /// Entry in the regulator's registry.
-        Registration = "registration",
     }
 }
 /// A set of kinds of service.
@@ -248,6 +139,54 @@ pub type ServiceSet = EnumSet<Service>;
 pub const ADULT_AGE: u8 = 18;
 /// The age that an unknown minor counts as.
 pub(crate) const UNKNOWN_MINOR_AGE: u8 = 13;
+
+/// The hour where the user is: 0 to 23, or unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LocalHour(Option<u8>);
+
+impl LocalHour {
+    /// The unknown hour. Every rule with `hours` matches it.
+    pub const UNKNOWN: Self = Self(None);
+
+    /// Returns the hour, or `None` above 23.
+    #[must_use]
+    pub fn new(hour: u32) -> Option<Self> {
+        u8::try_from(hour).ok().filter(|hour| *hour < 24).map(|hour| Self(Some(hour)))
+    }
+
+    /// Returns the number, if it is known.
+    #[must_use]
+    pub fn get(self) -> Option<u8> {
+        self.0
+    }
+
+    /// Iterates over the 24 hours, and then the unknown one.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..24).filter_map(Self::new).chain([Self::UNKNOWN])
+    }
+}
+
+impl std::str::FromStr for LocalHour {
+    type Err = ParseEnumError;
+
+    fn from_str(text: &str) -> Result<Self, ParseEnumError> {
+        let hour = text.parse().ok().filter(|_| !text.starts_with('+')).and_then(Self::new);
+        hour.or((text == "unknown").then_some(Self::UNKNOWN)).ok_or_else(|| ParseEnumError {
+            field: "local_hour",
+            value: text.chars().take(40).collect(),
+            allowed: "0 to 23, unknown".to_owned(),
+        })
+    }
+}
+
+impl std::fmt::Display for LocalHour {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0 {
+            Some(hour) => hour.fmt(f),
+            None => f.write_str("unknown"),
+        }
+    }
+}
 
 impl AgeBand {
     /// Returns the band's lower bound in years, or `None` if the age is unknown.

@@ -8,6 +8,7 @@ mod json_splitter;
 mod nested;
 #[cfg(feature = "parquet")]
 mod parquet;
+mod small_table;
 mod workbook;
 mod xml;
 
@@ -18,6 +19,7 @@ use csv::StringRecord;
 
 use self::input::InputFile;
 use self::nested::open_nested;
+pub use self::small_table::SmallTable;
 use crate::columns::FileContent;
 use crate::text::Container;
 use crate::{ReadError, ReadOptions, ReadProgress};

@@ -86,7 +86,7 @@ impl RowSource for SheetRows {
     }
 }
 
-fn open_workbook(input: &InputFile) -> Result<Workbook, ReadError> {
+pub(super) fn open_workbook(input: &InputFile) -> Result<Workbook, ReadError> {
     let formats: [fn(BufReader<File>) -> Option<Workbook>; 4] = [
         |file| Xlsx::new(file).ok().map(Sheets::Xlsx),
         |file| Xls::new(file).ok().map(Sheets::Xls),
@@ -104,7 +104,7 @@ fn open_workbook(input: &InputFile) -> Result<Workbook, ReadError> {
     ))
 }
 
-fn scan_sheet(
+pub(super) fn scan_sheet(
     workbook: &mut Workbook,
     sheet: &str,
     visit: impl FnMut(u64, &StringRecord) -> ControlFlow<()>,

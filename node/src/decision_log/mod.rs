@@ -16,6 +16,7 @@
 //! The queue is bounded. A request that finds it full is refused, so no decision goes unlogged.
 
 pub mod chain;
+mod replay;
 mod writer;
 
 use std::path::Path;
@@ -30,6 +31,7 @@ use tokio::sync::mpsc;
 
 use self::chain::ChainError;
 
+pub use self::replay::record_to_input;
 pub use self::writer::DecisionLogWriter;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 

@@ -287,12 +287,8 @@ fn what_was_seen_long_ago_stays_seen() {
 
 /// Returns a decision under the default packs of the United States.
 fn decided(asking: RequestFacts) -> Decision {
-    let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/policies");
-    let text = |entry: std::io::Result<std::fs::DirEntry>| {
-        std::fs::read_to_string(entry.unwrap().path()).unwrap()
-    };
-    let files = std::fs::read_dir(dir).unwrap().map(|entry| PackFile::parse(&text(entry)).unwrap());
-    let packs = PackSet::compile(files).unwrap();
+    let file = PackFile::parse(include_str!("../../../deploy/policies/US.toml")).unwrap();
+    let packs = PackSet::compile([file]).unwrap();
     let (home, location) = ("US".parse().unwrap(), "US".parse().unwrap());
     decide(
         &packs,

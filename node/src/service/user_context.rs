@@ -106,13 +106,13 @@ impl UserContext {
         anonymous_service: Service,
     ) -> RequestFacts {
         RequestFacts {
-            service: caller.service_or(anonymous_service),
             age_band: caller.age_band(),
             consent: self.consent,
             toggle: self.toggle,
             gpc: caller.gpc,
             sensitive_consent: self.sensitive,
             home_status: self.home_status,
+            ..RequestFacts::anonymous(caller.service_or(anonymous_service))
         }
     }
 

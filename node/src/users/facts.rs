@@ -2,8 +2,7 @@
 
 use bailiwick_core::ids::{IdError, Jurisdiction};
 use bailiwick_core::policy::{
-    AgeBand, ClosedEnum as _, GlobalPrivacyControl, HomeStatus, ParseEnumError, RequestFacts,
-    Service,
+    AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts, Service,
 };
 use bailiwick_proto::store::{DecisionFacts, FactsRow};
 
@@ -65,13 +64,12 @@ impl StoredRequestFacts {
     #[must_use]
     pub fn to_request_facts(&self, consent: &ConsentState) -> RequestFacts {
         RequestFacts {
-            service: self.service,
             age_band: self.age_band,
             consent: consent.consent,
             toggle: consent.toggle,
             gpc: self.gpc,
             sensitive_consent: consent.sensitive,
-            home_status: HomeStatus::Reachable,
+            ..RequestFacts::anonymous(self.service)
         }
     }
 }

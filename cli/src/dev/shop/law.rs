@@ -1,6 +1,6 @@
 //! The steps of the law. They retell the node's decision; the shop decides nothing, and only looks up citations.
 
-use bailiwick_core::policy::{ClosedEnum as _, Service, Signal};
+use bailiwick_core::policy::{ClosedEnum as _, RequestFacts, Service, Signal};
 use bailiwick_pages::shop::LawStep;
 use bailiwick_proto::v1;
 
@@ -28,7 +28,6 @@ fn join_reasons(decision: &v1::Decision, topic: StepTopic) -> String {
 }
 
 fn explain_places(visit: &ShopVisit<'_>, decision: &v1::Decision) -> LawStep {
-    // California's pack covers residents only, so a visitor there is under the federal one.
     let mut places = Vec::from([&visit.law.home, &visit.law.location].map(|rules| {
         rules.resolution.as_pack().map_or("the strictest rules", |pack| name_place(pack.pack()))
     }));
@@ -44,30 +43,27 @@ fn explain_places(visit: &ShopVisit<'_>, decision: &v1::Decision) -> LawStep {
 }
 
 fn explain_basis(decision: &v1::Decision) -> LawStep {
+    let switch = join_reasons(decision, StepTopic::Switch);
+    let is_off = !switch.is_empty();
     LawStep {
         question: "May the shop use your profile?",
-        answer: join_reasons(decision, StepTopic::Basis),
+        answer: if is_off { switch } else { join_reasons(decision, StepTopic::Basis) },
         detail: join_reasons(decision, StepTopic::Age),
-        is_limiting: !decision.reason_codes.iter().any(|code| code.starts_with("BASIS_")),
+        is_limiting: is_off || !decision.reason_codes.iter().any(|code| code.starts_with("BASIS_")),
         ..LawStep::default()
     }
 }
 
-/// Returns the first citation of each pack's rule for the person's age.
+/// Returns the citations of the rules that name a basis for the person's age.
 fn cite_age_rules(visit: &ShopVisit<'_>) -> Vec<String> {
+    let facts = RequestFacts {
+        age_band: visit.person.age_band,
+        ..RequestFacts::anonymous(Service::General)
+    };
     let mut citations = Vec::new();
-    let Some(age) = visit.person.age_band.lower_bound() else { return citations };
-    for pack in
-        [&visit.law.home, &visit.law.location].iter().filter_map(|rules| rules.resolution.as_pack())
-    {
-        for file in pack.inheritance_chain() {
-            if let Some(rule) = file.find_age_rule(pack.delegated_values(), Service::General, age)
-                && let Some(basis) =
-                    file.legal_basis().iter().find(|basis| basis.cited_names.contains(&rule.id))
-                && !citations.contains(&basis.citation)
-            {
-                citations.push(basis.citation.clone());
-            }
+    for found in visit.law.policy.matching_rules(&facts) {
+        if found.rule.terms.basis.is_some() && !citations.contains(&found.rule.source.cite) {
+            citations.push(found.rule.source.cite.clone());
         }
     }
     citations

@@ -9,6 +9,7 @@ pub(super) enum StepTopic {
     Law,
     Age,
     Basis,
+    Switch,
     Signals,
     Ranking,
     Storage,
@@ -37,9 +38,11 @@ pub(super) fn name_domain(domain: &str) -> &str {
 
 pub(super) fn name_signal(signal: Signal) -> &'static str {
     match signal {
+        Signal::Catalog => "the catalog",
         Signal::Aggregate => "popularity",
         Signal::Context => "this request",
         Signal::Session => "this visit",
+        Signal::Follows => "your follows",
         Signal::Explicit => "your likes",
         Signal::Behavior => "your behaviour",
         Signal::ThirdParty => "other sites",
@@ -52,19 +55,21 @@ pub(super) fn describe_variant(variant: AlgorithmVariant) -> &'static str {
     match variant {
         Variant::ProfileFull | Variant::ProfileStandard => "Ranked by what you liked and did.",
         Variant::ExplicitOnly => "Ranked by your own choices, not by your behaviour.",
+        Variant::Following => "The newest from the creators you follow.",
         Variant::SessionOnly => "Ranked by this visit alone.",
         Variant::Contextual | Variant::PopularK => "Ranked without your profile.",
         Variant::Editorial => "The editors' choice, the same for everybody.",
+        Variant::Silent => "The law allows no list now.",
     }
 }
 
 pub(super) fn describe_reason(code: ReasonCode) -> (StepTopic, &'static str) {
     use ReasonCode as Code;
-    use StepTopic::{Age, Basis, Law, Ranking, Signals, Storage};
+    use StepTopic::{Age, Basis, Law, Ranking, Signals, Storage, Switch};
     match code {
         Code::StrictestLawApplied => (Law, "Where they differ, the stricter rule wins."),
         Code::JurisdictionUnknown => (Law, "A place has no pack, so the strictest rules apply."),
-        Code::AgeUnknownMinor => (Age, "An unknown age counts as a minor's."),
+        Code::AgeUnknownMinor => (Age, "An age that is not sure enough counts as a minor's."),
         Code::MinorRule => (Age, "The rule for minors applies."),
         Code::BasisConsent => (Basis, "Yes, you consented"),
         Code::BasisFree => (Basis, "Yes, without asking"),
@@ -74,8 +79,10 @@ pub(super) fn describe_reason(code: ReasonCode) -> (StepTopic, &'static str) {
         Code::ConsentRefused => (Basis, "No, you refused"),
         Code::ConsentWithdrawn => (Basis, "No, you withdrew your consent"),
         Code::ParentalRequired => (Basis, "Not without your guardian"),
-        Code::ProfileForbidden => (Basis, "No, not even with consent"),
-        Code::PersonalizationOff => (Basis, "No, you switched it off"),
+        Code::ConsentNoEffect => (Basis, "Consent changes nothing here"),
+        Code::QuietHours => (Signals, "Nothing is sent at this hour."),
+        Code::Suspended => (Signals, "Staff have suspended a kind of ranking."),
+        Code::PersonalizationOff => (Switch, "No, you switched it off"),
         Code::GpcHonored => (Signals, "Your Global Privacy Control is honoured."),
         Code::SensitiveExcluded => (Signals, "Sensitive traits are left out."),
         Code::ExportBarred => (Ranking, "Your profile may be read in neither place."),

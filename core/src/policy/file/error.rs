@@ -38,6 +38,11 @@ impl fmt::Display for PackError {
 pub struct PackErrors(pub Vec<PackError>);
 
 impl PackErrors {
+    /// Returns one error that concerns no single field.
+    pub(super) fn at_position(line: usize, column: usize, message: String) -> Self {
+        Self(vec![PackError { line, column, field: String::new(), meaning: "", message }])
+    }
+
     /// Returns the error class, which is always [`ErrorKind::Invalid`].
     #[must_use]
     pub fn kind(&self) -> ErrorKind {

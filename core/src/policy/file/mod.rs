@@ -1,59 +1,38 @@
 //! Pack files: the law of one place, in a file that a compliance officer edits, compares and signs.
 
 mod canonical;
-mod checks;
+mod encoding;
+mod entries;
 mod error;
+mod first_schema;
 mod read;
 mod reader;
-mod rules;
 mod schema;
-mod sections;
 mod value;
+mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::civil::Date;
 
 pub use canonical::PackHash;
+pub use entries::{ConsentAge, PackTransfer, TranslationNote};
 pub use error::{PackError, PackErrors};
-pub use rules::{AgeRule, DelegatedField, LegalBasis, StartAge, TransferMechanism};
-pub(crate) use rules::{DelegatedValues, to_age_matrix};
+pub use schema::PACK_FIELDS;
 
-use super::effective::PolicyFields;
+use self::entries::PackContent;
+use super::{PackLimits, PackRule};
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::closed_enum::EnumSet;
-use crate::policy::terms::{ConnectingFactor, Service};
 
 /// The most bytes of a pack file.
 pub const PACK_BYTES_MAX: usize = 256 << 10;
 /// The id of the built-in strictest policy. No file may use it.
 pub const STRICT_ID: &str = "STRICT";
 
-/// The connecting factors by which a pack applies: residence, presence or both.
-pub type ConnectingFactorSet = EnumSet<ConnectingFactor>;
-
 /// A pack as written in its file, checked by itself. A [`PackSet`](crate::policy::PackSet) adds the inherited fields.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackFile {
-    pub(crate) pack: Jurisdiction,
-    pub(crate) version: u32,
-    pub(crate) title: String,
-    pub(crate) parent: Option<Jurisdiction>,
-    pub(crate) domain: Option<DomainId>,
-    pub(crate) connecting_factors: ConnectingFactorSet,
-    pub(crate) effective_from: Date,
-    pub(crate) effective_to: Option<Date>,
-    pub(crate) review_by: Option<Date>,
-    pub(crate) set_values: BTreeMap<Box<str>, u8>,
-    pub(crate) delegated_fields: BTreeMap<Box<str>, DelegatedField>,
-    pub(crate) legal_basis: Vec<LegalBasis>,
-    pub(crate) age_rules: Vec<AgeRule>,
-    pub(crate) transfer_mechanisms: Vec<TransferMechanism>,
-    /// All fields but the age rules. Those need the values of delegated fields first.
-    pub(crate) fields: PolicyFields,
-    /// The paths of the fields that the file sets.
-    pub(crate) field_paths: BTreeSet<String>,
+    pub(crate) content: PackContent,
     pub(crate) hash: PackHash,
     pub(crate) text: Arc<str>,
 }
@@ -68,7 +47,15 @@ impl PackFile {
         read::parse_pack(text)
     }
 
-    /// Returns the likely pack id of an unreadable text. That pack then counts as STRICT.
+    /// Parses the bytes of a file, in UTF-8 or UTF-16.
+    ///
+    /// # Errors
+    /// [`PackErrors`], as for [`PackFile::parse`], or if the bytes are no text.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, PackErrors> {
+        Self::parse(&encoding::decode_text(bytes)?)
+    }
+
+    /// Returns the likely pack id of an unreadable text.
     #[must_use]
     pub fn guess_id(text: &str) -> Option<Jurisdiction> {
         read::guess_pack_id(text)
@@ -77,91 +64,107 @@ impl PackFile {
     /// Returns the pack's id, which is its jurisdiction.
     #[must_use]
     pub fn pack(&self) -> &Jurisdiction {
-        &self.pack
+        &self.content.pack
     }
 
     /// Returns the version, from 1.
     #[must_use]
     pub fn version(&self) -> u32 {
-        self.version
+        self.content.version
     }
 
     /// Returns the title for readers.
     #[must_use]
     pub fn title(&self) -> &str {
-        &self.title
+        &self.content.title
     }
 
     /// Returns the parent pack, or `None` for a root pack.
     #[must_use]
     pub fn parent(&self) -> Option<&Jurisdiction> {
-        self.parent.as_ref()
+        self.content.parent.as_ref()
     }
 
     /// Returns the domain that stores linked data of residents. `None` means the parent's domain.
     #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
-        self.domain.as_ref()
-    }
-
-    /// Returns the connecting factors by which the pack applies.
-    #[must_use]
-    pub fn connecting_factors(&self) -> ConnectingFactorSet {
-        self.connecting_factors
+        self.content.domain.as_ref()
     }
 
     /// Returns the first day in force.
     #[must_use]
     pub fn effective_from(&self) -> Date {
-        self.effective_from
+        self.content.effective_from
     }
 
-    /// Returns the last day in force, if there is one.
+    /// Returns the last day in force, if a file of schema 1 names one.
     #[must_use]
     pub fn effective_to(&self) -> Option<Date> {
-        self.effective_to
+        self.content.translation.as_ref()?.effective_to
+    }
+
+    /// Returns whether a file of schema 1 lets an unknown age count as 13 for the rules of other packs too.
+    #[must_use]
+    pub fn has_unknown_age_as_minor(&self) -> bool {
+        self.content
+            .translation
+            .as_ref()
+            .is_some_and(|translation| !translation.unknown_is_minor.is_empty())
     }
 
     /// Returns the day by which the pack should be reviewed.
     #[must_use]
     pub fn review_by(&self) -> Option<Date> {
-        self.review_by
+        self.content.review_by
     }
 
-    /// Returns the citations of the law.
+    /// Returns the schema that the file is written in, 1 or 2.
     #[must_use]
-    pub fn legal_basis(&self) -> &[LegalBasis] {
-        &self.legal_basis
+    pub fn schema(&self) -> u32 {
+        if self.content.translation.is_some() { 1 } else { 2 }
     }
 
-    /// Returns the age rules.
+    /// Returns the other codes of the place. A file of schema 1 names none.
     #[must_use]
-    pub fn age_rules(&self) -> &[AgeRule] {
-        &self.age_rules
+    pub fn codes(&self) -> &[Jurisdiction] {
+        &self.content.codes
     }
 
-    /// Returns the age rule of this file that applies, given the values of delegated fields. `None` means that the
-    /// parent decides.
+    /// Returns the age of consent, if this file sets it.
     #[must_use]
-    pub fn find_age_rule(
-        &self,
-        values: &BTreeMap<Box<str>, u8>,
-        service: Service,
-        age: u8,
-    ) -> Option<&AgeRule> {
-        rules::find_age_rule(&self.age_rules, values, service, age)
+    pub fn consent_age(&self) -> Option<&ConsentAge> {
+        self.content.consent_age.as_ref()
     }
 
-    /// Returns the legal grounds for sending data to other domains.
+    /// Returns the rules.
     #[must_use]
-    pub fn transfer_mechanisms(&self) -> &[TransferMechanism] {
-        &self.transfer_mechanisms
+    pub fn rules(&self) -> &[Arc<PackRule>] {
+        &self.content.rules
     }
 
-    /// Returns whether the file itself sets the field at `path`.
+    /// Returns the limits.
     #[must_use]
-    pub fn has_field(&self, path: &str) -> bool {
-        self.field_paths.contains(path)
+    pub fn limits(&self) -> &[PackLimits] {
+        &self.content.limits
+    }
+
+    /// Returns the transfers.
+    #[must_use]
+    pub fn transfers(&self) -> &[PackTransfer] {
+        &self.content.transfers
+    }
+
+    /// Returns the lines of a file of schema 1 whose translation is stricter.
+    #[must_use]
+    pub fn translation_notes(&self) -> &[TranslationNote] {
+        self.content.translation.as_ref().map_or(&[], |translation| &translation.notes)
+    }
+
+    /// Returns the pack and version if release `be7b9ea` accepts the text.
+    #[must_use]
+    pub fn id_in_first_release(text: &str) -> Option<(Jurisdiction, u32)> {
+        let (mut reader, document) = read::open_document(text).ok()?;
+        first_schema::read_id(&mut reader, document.get_ref())
     }
 
     /// Returns the SHA-256 of the canonical content. A signature covers this hash.
@@ -176,12 +179,14 @@ impl PackFile {
         &self.text
     }
 
-    /// Returns the first day on which the pack has expired: 90 days after `review_by`.
+    /// Returns the first day on which the pack has expired: day 91 after `review_by`.
     #[must_use]
     pub fn expires_on(&self) -> Option<Date> {
-        self.review_by.map(|day| day.saturating_add(jiff::Span::new().days(REVIEW_GRACE_DAYS)))
+        self.content
+            .review_by
+            .map(|day| day.saturating_add(jiff::Span::new().days(REVIEW_GRACE_DAYS + 1)))
     }
 }
 
-/// The days from `review_by` until a pack expires.
+/// The days after `review_by` on which a pack still holds.
 pub const REVIEW_GRACE_DAYS: i64 = 90;

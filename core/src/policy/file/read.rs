@@ -1,308 +1,316 @@
 //! The parser of pack files: it turns TOML text into a checked pack.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::civil::Date;
+use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::canonical::canonicalize_toml;
-use super::error::{PackError, PackErrors};
 use super::reader::{PackReader, PackSection, describe_type_mismatch};
-use super::rules::{AgeRule, DelegatedField, LegalBasis, StartAge, TransferMechanism};
 use super::{
-    ConnectingFactorSet, PACK_BYTES_MAX, PackFile, PackHash, STRICT_ID, checks, sections, value,
+    ConsentAge, PACK_BYTES_MAX, PackContent, PackErrors, PackFile, PackHash, PackTransfer,
+    encoding, first_schema, value,
 };
-use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::age_matrix::AgeRuleCell;
-use crate::policy::effective::PolicyFields;
-use crate::policy::signal::SignalSet;
-use crate::policy::terms::Service;
+use crate::ids::Jurisdiction;
+use crate::policy::{
+    AgeBound, AlgorithmVariant, ClosedEnum, EnumSet, HourRange, LegalSource, LimitKind,
+    LimitValues, ListPurpose, OriginQuotas, PackLimits, PackRule, RuleConditions, RuleTerms,
+    SignalCap, YEARS_MAX,
+};
+
+/// The most rules, limits, transfers or codes of one file. It bounds the time of decisions and comparisons.
+const ENTRIES_MAX: usize = 500;
 
 pub(super) fn guess_pack_id(text: &str) -> Option<Jurisdiction> {
-    let (table, _) = DeTable::parse_recoverable(text.get(..PACK_BYTES_MAX).unwrap_or(text));
+    let (table, _) =
+        DeTable::parse_recoverable(text.get(..text.floor_char_boundary(PACK_BYTES_MAX))?);
     value::id(table.get_ref().get("pack")?.get_ref()).ok()
 }
 
-pub(super) fn parse_pack(text: &str) -> Result<PackFile, PackErrors> {
-    let original: Arc<str> = text.into();
+pub(super) fn open_document(
+    text: &str,
+) -> Result<(PackReader<'_>, Spanned<DeTable<'_>>), PackErrors> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    if text.len() > PACK_BYTES_MAX {
-        let message = format!("the file has {} bytes, at most {PACK_BYTES_MAX}", text.len());
-        let (field, meaning) = (String::new(), "");
-        return Err(PackErrors(vec![PackError { line: 1, column: 1, field, meaning, message }]));
-    }
-    let (mut reader, document) = PackReader::open(text);
+    encoding::check_size(text.len())?;
+    Ok(PackReader::open(text))
+}
+
+pub(super) fn parse_pack(text: &str) -> Result<PackFile, PackErrors> {
+    let (mut reader, document) = open_document(text)?;
     let table = document.get_ref();
-    let root = reader.open_section(String::new(), String::new(), table, 0..0);
-    let header = parse_header(&mut reader, &root);
-    let body = parse_body(&mut reader, &root);
-    checks::check_pack(&mut reader, &root, header.as_ref(), &body);
-    match header {
-        Some(header) if reader.is_clean() => Ok(build_pack_file(
-            header,
-            body,
-            PackHash::from_canonical_text(&canonicalize_toml(table)),
-            collect_field_paths(table),
-            original,
-        )),
+    let content = match table.get("schema").map(|schema| value::integer(1, 2)(schema.get_ref())) {
+        Some(Ok(1)) => first_schema::read_content(&mut reader, table),
+        _ => read_content(&mut reader, table),
+    };
+    match content {
+        Some(content) if reader.is_clean() => Ok(PackFile {
+            content,
+            hash: PackHash::from_canonical_text(&canonicalize_toml(table)),
+            text: text.into(),
+        }),
         _ => Err(PackErrors(reader.into_errors())),
     }
 }
 
-/// The identity of a pack, and the days on which it is in force.
-pub(super) struct PackHeader {
-    pub(super) pack: Jurisdiction,
-    version: u32,
-    title: String,
-    pub(super) parent: Option<Jurisdiction>,
-    pub(super) domain: Option<DomainId>,
-    connecting_factors: ConnectingFactorSet,
-    pub(super) effective_from: Date,
-    pub(super) effective_to: Option<Date>,
-    pub(super) review_by: Option<Date>,
-}
-
-/// The rules and fields of a pack.
-pub(super) struct PackBody {
-    pub(super) set_values: BTreeMap<Box<str>, u8>,
-    pub(super) delegated_fields: BTreeMap<Box<str>, DelegatedField>,
-    pub(super) legal_basis: Vec<LegalBasis>,
-    pub(super) all_citations_read: bool,
-    pub(super) age_rules: Vec<AgeRule>,
-    pub(super) all_rules_read: bool,
-    transfer_mechanisms: Vec<TransferMechanism>,
-    pub(super) fields: PolicyFields,
-}
-
-fn build_pack_file(
-    header: PackHeader,
-    body: PackBody,
-    hash: PackHash,
-    field_paths: BTreeSet<String>,
-    text: Arc<str>,
-) -> PackFile {
-    PackFile {
-        pack: header.pack,
-        version: header.version,
-        title: header.title,
-        parent: header.parent,
-        domain: header.domain,
-        connecting_factors: header.connecting_factors,
-        effective_from: header.effective_from,
-        effective_to: header.effective_to,
-        review_by: header.review_by,
-        set_values: body.set_values,
-        delegated_fields: body.delegated_fields,
-        legal_basis: body.legal_basis,
-        age_rules: body.age_rules,
-        transfer_mechanisms: body.transfer_mechanisms,
-        fields: body.fields,
-        field_paths,
-        hash,
-        text,
+impl PackFile {
+    /// Returns the line and column of the first of `keys` that the head or a rule has.
+    pub(crate) fn locate_key(&self, keys: &[&str]) -> Option<(usize, usize)> {
+        let (mut reader, document) = open_document(&self.text).ok()?;
+        let head = document.get_ref();
+        let rules = head.get("rules").and_then(|rules| rules.get_ref().as_array());
+        let rules = || rules.into_iter().flatten().filter_map(|rule| rule.get_ref().as_table());
+        let in_rules = |key: &str| {
+            rules().filter_map(|rule| rule.get(key)).find(|found| !found.get_ref().is_integer())
+        };
+        let found = keys.iter().find_map(|key| head.get(*key).or_else(|| in_rules(key)))?;
+        reader.report_error(found.span().start, "", "", String::new());
+        reader.into_errors().first().map(|error| (error.line, error.column))
     }
 }
 
-/// Returns the paths of all fields in the file, down to one level of nested tables.
-fn collect_field_paths(table: &DeTable<'_>) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    for (key, value) in table.iter() {
-        found.insert(key.get_ref().to_string());
-        for (inner, _) in value.get_ref().as_table().into_iter().flatten() {
-            found.insert(format!("{}.{}", key.get_ref(), inner.get_ref()));
-        }
-    }
-    found
-}
-
-fn parse_header(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>) -> Option<PackHeader> {
-    reader.parse_required(root, "schema", value::integer(1, 1));
-    let pack = reader.parse_required(root, "pack", parse_pack_id);
+fn read_content(reader: &mut PackReader<'_>, table: &DeTable<'_>) -> Option<PackContent> {
+    let root = &reader.open_section(String::new(), String::new(), table, 0..0);
+    reader.parse_required(root, "schema", value::integer(1, 2));
+    let pack = reader.parse_required(root, "pack", value::place_code);
     let version = reader.parse_required(root, "version", value::integer(1, u32::MAX));
     let title = reader.parse_required(root, "title", value::text);
-    let parent = reader.parse_optional(root, "inherits", value::id);
-    let domain = reader.parse_optional(root, "domain", value::id);
-    let applies = reader.parse_required(root, "applies", |v| match v {
-        DeValue::Array(list) if list.is_empty() => Err("is empty".to_owned()),
-        DeValue::Array(_) => Ok(()),
-        other => Err(describe_type_mismatch("a list", other)),
-    });
-    let connecting_factors =
-        applies.and_then(|()| reader.parse_list(root, "applies", value::enum_value));
     let effective_from = reader.parse_required(root, "effective_from", value::date);
-    let effective_to = reader.parse_optional(root, "effective_to", value::date);
-    let review_by = reader.parse_optional(root, "review_by", value::date);
-    Some(PackHeader {
+    // The required values come last, so that a missing one hides no other error.
+    let content = PackContent {
+        parent: reader.parse_optional(root, "inherits", value::place_code),
+        domain: reader.parse_optional(root, "domain", value::id),
+        codes: reader.parse_list(root, "codes", value::place_code).unwrap_or_default(),
+        review_by: reader.parse_optional(root, "review_by", value::date),
+        consent_age: read_consent_age(reader, root),
+        rules: read_entries(reader, root, "rules", read_rule),
+        limits: read_entries(reader, root, "limits", read_limits),
+        transfers: read_entries(reader, root, "transfers", read_transfer),
+        translation: None,
         pack: pack?,
         version: version?,
         title: title?,
-        parent,
-        domain,
-        connecting_factors: connecting_factors?.into_iter().collect(),
         effective_from: effective_from?,
-        effective_to,
-        review_by,
-    })
+    };
+    check_head(reader, root, &content);
+    Some(content)
 }
 
-fn parse_pack_id(value: &DeValue<'_>) -> Result<Jurisdiction, String> {
-    let pack: Jurisdiction = value::id(value)?;
-    match pack.as_str() {
-        STRICT_ID => Err(format!("`{STRICT_ID}` is built in")),
-        id if id.split('-').any(str::is_empty) => Err(format!("`{id}` has an empty part")),
-        _ => Ok(pack),
+fn check_head(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>, content: &PackContent) {
+    let (is_root, has_domain) = (root.get("inherits").is_none(), root.get("domain").is_some());
+    // A rule that could not be read may be the missing one.
+    let lacks_terms = is_root && reader.is_clean() && !has_terms_for_everybody(&content.rules);
+    let faults = [
+        (is_root && !has_domain, "domain", "is missing: a root pack must name it"),
+        (
+            !is_root && has_domain,
+            "domain",
+            "a child pack has its parent's domain: remove this line",
+        ),
+        (
+            content.parent.as_ref() == Some(&content.pack),
+            "inherits",
+            "a pack can't inherit itself: name its parent",
+        ),
+        (
+            lacks_terms,
+            "rules",
+            "a root pack must name basis, without and at_most in rules without conditions",
+        ),
+    ];
+    report_faults(reader, root, &faults);
+    for key in ["codes", "rules", "limits", "transfers"] {
+        if root
+            .get(key)
+            .and_then(|list| list.get_ref().as_array())
+            .is_some_and(|list| list.len() > ENTRIES_MAX)
+        {
+            reader.report_field_error(
+                root,
+                key,
+                format!("has over {ENTRIES_MAX} entries: merge some"),
+            );
+        }
     }
 }
 
-fn parse_body(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>) -> PackBody {
-    let (legal_basis, all_citations_read) =
-        parse_table_list(reader, root, "legal_basis", parse_legal_basis);
-    let (age_rules, all_rules_read) = parse_table_list(reader, root, "age_rules", parse_age_rule);
-    let (transfer_mechanisms, _) =
-        parse_table_list(reader, root, "transfer_mechanisms", parse_transfer_mechanism);
-    PackBody {
-        set_values: parse_set_values(reader, root),
-        delegated_fields: parse_delegated_fields(reader, root),
-        legal_basis,
-        all_citations_read,
-        age_rules,
-        all_rules_read,
-        transfer_mechanisms,
-        fields: sections::parse_policy_fields(reader, root),
-    }
+pub(super) fn has_terms_for_everybody(rules: &[Arc<PackRule>]) -> bool {
+    let terms = || {
+        rules
+            .iter()
+            .filter(|rule| rule.conditions == RuleConditions::default())
+            .map(|rule| &rule.terms)
+    };
+    terms().any(|terms| terms.basis.is_some())
+        && terms().any(|terms| terms.without.is_some())
+        && terms().any(|terms| terms.at_most.is_some())
 }
 
-/// Parses each table of a list. Also returns whether all succeeded. If not, later checks are skipped that would only
-/// report consequences of the first error.
-fn parse_table_list<'a, 'i, T>(
+fn report_faults(
     reader: &mut PackReader<'_>,
-    root: &PackSection<'a, 'i>,
+    section: &PackSection<'_, '_>,
+    faults: &[(bool, &str, &str)],
+) {
+    for (_, key, message) in faults.iter().filter(|(is_fault, ..)| *is_fault) {
+        reader.report_field_error(section, key, (*message).to_owned());
+    }
+}
+
+fn read_entries<T>(
+    reader: &mut PackReader<'_>,
+    root: &PackSection<'_, '_>,
     key: &str,
     read: fn(&mut PackReader<'_>, &PackSection<'_, '_>) -> Option<T>,
-) -> (Vec<T>, bool) {
-    let sections = reader.open_tables(root, key);
-    let found: Vec<T> = sections.iter().filter_map(|section| read(reader, section)).collect();
-    let all = found.len() == sections.len();
-    (found, all)
+) -> Vec<T> {
+    reader.open_tables(root, key).iter().filter_map(|section| read(reader, section)).collect()
 }
 
-fn parse_set_values(
-    reader: &mut PackReader<'_>,
-    root: &PackSection<'_, '_>,
-) -> BTreeMap<Box<str>, u8> {
-    let Some(section) = reader.open_table(root, "set") else { return BTreeMap::new() };
-    let names: Vec<&str> = section.entries().map(|(name, _)| name).collect();
-    names
-        .into_iter()
-        .filter_map(|name| Some((name.into(), reader.parse_optional(&section, name, value::age)?)))
-        .collect()
+fn read_source(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Option<LegalSource> {
+    let cite = reader.parse_required(section, "cite", value::prose);
+    let status = reader.parse_required(section, "status", value::enum_value)?;
+    Some(LegalSource { cite: cite?, status, line: reader.line_number(section.byte_offset()) })
 }
 
-fn parse_delegated_fields(
-    reader: &mut PackReader<'_>,
-    root: &PackSection<'_, '_>,
-) -> BTreeMap<Box<str>, DelegatedField> {
-    let Some(section) = reader.open_table(root, "delegated") else { return BTreeMap::new() };
-    let names: Vec<&str> = section.entries().map(|(name, _)| name).collect();
-    names
-        .into_iter()
-        .filter_map(|name| {
-            let inner = reader.open_table_as(&section, name, "delegated.*".to_owned())?;
-            let default = reader.parse_required(&inner, "default", value::age);
-            let min = reader.parse_required(&inner, "min", value::age);
-            let max = reader.parse_required(&inner, "max", value::age);
-            let citation = reader.parse_required(&inner, "cite", value::text)?;
-            let (default, min, max) = (default?, min?, max?);
-            if !(min..=max).contains(&default) {
-                let message = format!("is {default}, outside its own bounds {min} to {max}");
-                reader.report_field_error(&inner, "default", message);
-            }
-            Some((name.into(), DelegatedField { default, min, max, citation }))
-        })
-        .collect()
+fn read_consent_age(reader: &mut PackReader<'_>, root: &PackSection<'_, '_>) -> Option<ConsentAge> {
+    let section = &reader.open_table(root, "consent_age")?;
+    let years = reader.parse_required(section, "years", |found| parse_up_to(found, YEARS_MAX));
+    let lowest = reader
+        .parse_optional(section, "lowest", |found| parse_up_to(found, years.unwrap_or(YEARS_MAX)));
+    Some(ConsentAge { source: read_source(reader, section)?, years: years?, lowest })
 }
 
-fn parse_legal_basis(
-    reader: &mut PackReader<'_>,
-    section: &PackSection<'_, '_>,
-) -> Option<LegalBasis> {
-    let one_or_more = |v: &DeValue<'_>| match v {
-        DeValue::Array(list) => list.iter().map(|e| value::name(e.get_ref())).collect(),
-        one => value::name(one).map(|name| vec![name]),
+fn read_rule(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Option<Arc<PackRule>> {
+    let conditions = RuleConditions {
+        service: read_word_set(reader, section, "service"),
+        purpose: read_word_set(reader, section, "purpose"),
+        below: reader.parse_optional(section, "below", parse_age_bound),
+        proof_needed: reader.parse_optional(section, "proof_needed", value::enum_value),
+        hours: reader.parse_optional(section, "hours", parse_hours),
     };
-    let cited_names: Option<Vec<Box<str>>> = reader.parse_required(section, "rule", one_or_more);
-    let citation = reader.parse_required(section, "cite", value::text);
-    let status = reader.parse_required(section, "status", value::enum_value);
-    Some(LegalBasis {
-        cited_names: cited_names?,
-        citation: citation?,
-        status: status?,
-        byte_offset: section.byte_offset(),
-    })
-}
-
-fn parse_age_rule(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Option<AgeRule> {
-    let id = reader.parse_required(section, "id", value::name);
-    let start_age = reader.parse_required(section, "from", parse_start_age);
-    let services = reader.parse_list(section, "svc", value::enum_value::<Service>);
-    if services.as_ref().is_some_and(Vec::is_empty) {
-        reader.report_field_error(
-            section,
-            "svc",
-            "is empty: the rule reaches no service".to_owned(),
-        );
-    }
-    let unrestricted = AgeRuleCell::unrestricted();
-    let basis = reader.parse_optional(section, "basis", value::enum_value);
-    let without = parse_signals(reader, section, "without");
-    let with = parse_signals(reader, section, "with");
-    let events_without = reader.parse_optional(section, "events_without", value::enum_value);
-    let events_with = reader.parse_optional(section, "events_with", value::enum_value);
-    let cell = AgeRuleCell {
-        basis: basis.unwrap_or(unrestricted.basis),
-        signals_without_basis: without.unwrap_or(unrestricted.signals_without_basis),
-        signals_with_basis: with.unwrap_or(unrestricted.signals_with_basis),
-        events_without_basis: events_without.unwrap_or(unrestricted.events_without_basis),
-        events_with_basis: events_with.unwrap_or(unrestricted.events_with_basis),
+    let terms = RuleTerms {
+        basis: reader.parse_optional(section, "basis", value::enum_value),
+        without: reader.parse_optional(section, "without", parse_cap),
+        at_most: reader.parse_optional(section, "at_most", parse_cap),
+        diversity_floor: reader.parse_optional(section, "diversity_floor", value::ratio),
+        local_share: read_shares(reader, section),
+        duties: reader.parse_list(section, "duties", value::prose).unwrap_or_default(),
     };
-    let services = services.map(|list| list.into_iter().collect());
-    let (byte_offset, line) = (section.byte_offset(), reader.line_number(section.byte_offset()));
-    checks::check_age_rule_cell(reader, section, &cell);
-    Some(AgeRule { id: id?, start_age: start_age?, services, cell, line, byte_offset })
+    let has = |key| section.get(key).is_some();
+    let has_term = ["basis", "without", "at_most", "diversity_floor", "local_share", "duties"]
+        .into_iter()
+        .any(has);
+    let reaches_feed = conditions.purpose.is_none_or(|named| named.contains(ListPurpose::Feed));
+    let silences_feed =
+        |cap| reaches_feed && cap == Some(SignalCap::Variant(AlgorithmVariant::Silent));
+    let silent = "a feed always gets a list: give this rule a `purpose` without \"feed\"";
+    let faults = [
+        (
+            has("proof_needed") && !has("below"),
+            "proof_needed",
+            "stands without `below`: add the age",
+        ),
+        (silences_feed(terms.without), "without", silent),
+        (silences_feed(terms.at_most), "at_most", silent),
+        (
+            terms.local_share.is_infeasible(),
+            "local_share",
+            "the shares sum to more than 1: lower one",
+        ),
+        (
+            !has_term,
+            "at_most",
+            "the rule says nothing: add this, basis, without, diversity_floor, local_share or duties",
+        ),
+    ];
+    report_faults(reader, section, &faults);
+    Some(Arc::new(PackRule { conditions, terms, source: read_source(reader, section)? }))
 }
 
-fn parse_start_age(value: &DeValue<'_>) -> Result<StartAge, String> {
-    match value {
-        DeValue::Table(table) => match (table.len(), table.get("delegated")) {
-            (1, Some(name)) => value::name(name.get_ref()).map(StartAge::Delegated),
-            _ => Err("expected { delegated = \"name\" } and nothing else".to_owned()),
-        },
-        DeValue::Integer(_) => value::age(value).map(StartAge::Age),
-        other => Err(describe_type_mismatch("an age in years, or { delegated = \"name\" }", other)),
-    }
-}
-
-pub(super) fn parse_signals(
+fn read_word_set<T: ClosedEnum>(
     reader: &mut PackReader<'_>,
     section: &PackSection<'_, '_>,
     key: &str,
-) -> Option<SignalSet> {
-    reader.parse_list(section, key, value::enum_value).map(|list| list.into_iter().collect())
+) -> Option<EnumSet<T>> {
+    let is_empty = section.get(key)?.get_ref().as_array().is_some_and(|list| list.is_empty());
+    report_faults(
+        reader,
+        section,
+        &[(is_empty, key, "is empty, so the rule never matches: remove the line to match all")],
+    );
+    reader.parse_list(section, key, value::enum_value).map(EnumSet::from_iter)
 }
 
-fn parse_transfer_mechanism(
+fn read_shares(reader: &mut PackReader<'_>, rule: &PackSection<'_, '_>) -> OriginQuotas {
+    let Some(section) = reader.open_table(rule, "local_share") else {
+        return OriginQuotas::default();
+    };
+    let shares = section.entries().filter_map(|(origin, _)| {
+        let parse = |share: &DeValue<'_>| {
+            origin
+                .parse::<Jurisdiction>()
+                .map_err(|error| error.to_string())
+                .and(value::ratio(share))
+        };
+        Some((origin.into(), reader.parse_optional(&section, origin, parse)?))
+    });
+    let shares = OriginQuotas(shares.take(ENTRIES_MAX + 1).collect());
+    report_faults(
+        reader,
+        rule,
+        &[(shares.0.len() > ENTRIES_MAX, "local_share", "has too many origins: merge some")],
+    );
+    shares
+}
+
+fn read_limits(reader: &mut PackReader<'_>, section: &PackSection<'_, '_>) -> Option<PackLimits> {
+    let read = |kind: &LimitKind| {
+        Some((*kind, reader.parse_optional(section, kind.as_str(), value::limit(*kind))?))
+    };
+    let numbers = LimitKind::ALL.iter().filter_map(read).collect();
+    let dp_epsilon_max = reader.parse_optional(section, "dp_epsilon_max", value::epsilon);
+    Some(PackLimits {
+        values: LimitValues { numbers, dp_epsilon_max },
+        source: read_source(reader, section)?,
+    })
+}
+
+fn read_transfer(
     reader: &mut PackReader<'_>,
     section: &PackSection<'_, '_>,
-) -> Option<TransferMechanism> {
-    let domains = reader.parse_required(section, "to", value::domains);
-    let mechanism = reader.parse_required(section, "mechanism", value::enum_value);
-    let citation = reader.parse_required(section, "cite", value::text);
-    let valid_until = reader.parse_optional(section, "valid_until", value::date);
-    Some(TransferMechanism {
-        domains: domains?,
-        mechanism: mechanism?,
-        citation: citation?,
-        valid_until,
-    })
+) -> Option<PackTransfer> {
+    let to = reader.parse_required(section, "to", value::domains);
+    let until = reader.parse_optional(section, "until", value::date);
+    Some(PackTransfer { source: read_source(reader, section)?, to: to?, until })
+}
+
+fn parse_up_to(found: &DeValue<'_>, max: u8) -> Result<u8, String> {
+    value::integer(0, max.into())(found).map(|number| u8::try_from(number).unwrap_or(max))
+}
+
+fn parse_age_bound(found: &DeValue<'_>) -> Result<AgeBound, String> {
+    match found {
+        DeValue::String(text) if text == "consent_age" => Ok(AgeBound::ConsentAge),
+        DeValue::Integer(_) => parse_up_to(found, YEARS_MAX).map(AgeBound::Years),
+        other => Err(describe_type_mismatch("an age in years, or \"consent_age\"", other)),
+    }
+}
+
+fn parse_hours(found: &DeValue<'_>) -> Result<HourRange, String> {
+    let Some([from, before]) = found.as_array().map(|list| list.iter().as_slice()) else {
+        return Err(describe_type_mismatch("two hours, such as [22, 6]", found));
+    };
+    let (from, before) = (parse_up_to(from.get_ref(), 23)?, parse_up_to(before.get_ref(), 24)?);
+    match from == before {
+        true => Err("end where they begin: remove the line to match the whole day".to_owned()),
+        false => Ok(HourRange { from, before }),
+    }
+}
+
+fn parse_cap(found: &DeValue<'_>) -> Result<SignalCap, String> {
+    match found.as_str() {
+        Some("all") => Ok(SignalCap::All),
+        Some(_) => {
+            value::enum_value(found).map(SignalCap::Variant).map_err(|message| message + ", all")
+        }
+        None => Err(describe_type_mismatch("a variant such as \"contextual\"", found)),
+    }
 }

@@ -7,7 +7,10 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::error::PackError;
-use super::schema;
+use super::schema::{self, FieldTable};
+
+/// The most errors that are reported for one file.
+const ERRORS_MAX: usize = 100;
 
 pub(super) type SpannedValue<'i> = Spanned<DeValue<'i>>;
 
@@ -37,7 +40,7 @@ impl<'a, 'i> PackSection<'a, 'i> {
         self.table.iter().map(|(key, value)| (key.get_ref().as_ref(), value))
     }
 
-    fn get(&self, key: &str) -> Option<&'a SpannedValue<'i>> {
+    pub(super) fn get(&self, key: &str) -> Option<&'a SpannedValue<'i>> {
         self.table.get(key)
     }
 }
@@ -49,6 +52,10 @@ fn join_path(path: &str, key: &str) -> String {
 /// The document's text and the errors found so far.
 pub(super) struct PackReader<'t> {
     text: &'t str,
+    /// The byte offset of each line break.
+    line_ends: Vec<usize>,
+    /// The fields of the document's schema.
+    pub(super) fields: FieldTable,
     errors: Vec<PackError>,
     /// Whether the text has invalid TOML. Then a missing field may only be unreadable, and is not reported.
     has_syntax_errors: bool,
@@ -58,10 +65,21 @@ impl<'t> PackReader<'t> {
     /// Parses as much of the text as possible.
     pub(super) fn open(text: &'t str) -> (Self, Spanned<DeTable<'t>>) {
         let (table, errors) = DeTable::parse_recoverable(text);
-        let mut reader = Self { text, errors: Vec::new(), has_syntax_errors: !errors.is_empty() };
+        let mut reader = Self {
+            text,
+            line_ends: text.match_indices('\n').map(|(at, _)| at).collect(),
+            fields: schema::PACK_FIELDS,
+            errors: Vec::new(),
+            has_syntax_errors: !errors.is_empty(),
+        };
         for error in errors {
             let at = error.span().map_or(0, |span| span.start);
-            reader.report_error(at, "", "", format!("not TOML: {}", error.message()));
+            let mend = if error.message().contains("recurs") {
+                "; remove the nested brackets or keys"
+            } else {
+                ""
+            };
+            reader.report_error(at, "", "", format!("not TOML: {}{mend}", error.message()));
         }
         (reader, table)
     }
@@ -79,7 +97,7 @@ impl<'t> PackReader<'t> {
 
     /// Returns the line of a byte offset, from 1.
     pub(super) fn line_number(&self, at: usize) -> usize {
-        self.text.get(..at).unwrap_or(self.text).matches('\n').count() + 1
+        self.line_ends.partition_point(|end| *end < at) + 1
     }
 
     /// Records an error at a byte offset.
@@ -90,13 +108,16 @@ impl<'t> PackReader<'t> {
         path: &str,
         message: String,
     ) {
+        if self.errors.len() >= ERRORS_MAX {
+            return;
+        }
         let before = self.text.get(..at).unwrap_or(self.text);
         let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
         self.errors.push(PackError {
             line: self.line_number(at),
             column,
             field: display_path.to_owned(),
-            meaning: schema::describe_field(path),
+            meaning: schema::describe_field(self.fields, path),
             message,
         });
     }
@@ -121,7 +142,7 @@ impl<'t> PackReader<'t> {
         span: Range<usize>,
     ) -> PackSection<'a, 'i> {
         let section = PackSection { path, display_path, table, byte_offset: span.start };
-        let allowed = schema::allowed_field_names(&section.path);
+        let allowed = schema::allowed_field_names(self.fields, &section.path);
         for (key, _) in section.table.iter().filter(|_| !allowed.contains(&"*")) {
             let name: &str = key.get_ref();
             if !allowed.contains(&name) {

@@ -1,98 +1,66 @@
-//! The schema of a pack file: one table with the meaning of each field.
+//! Schema 2: one table with the meaning of each field.
 
 /// The path and meaning of each field. A `*` stands for a name that the file chooses.
-const FIELDS: &[(&str, &str)] = &[
-    ("schema", "version of the file format, 1"),
-    ("pack", "the jurisdiction, `EU-DE`"),
-    ("version", "version of the pack, strictly increasing from 1"),
+pub(super) type FieldTable = &'static [(&'static str, &'static str)];
+
+/// The path and meaning of each field of a pack, in the order of a formatted file.
+pub const PACK_FIELDS: &[(&str, &str)] = &[
+    ("schema", "version of the file format, 2"),
+    ("pack", "the place's code, such as EU-DE"),
+    ("version", "a new version has a higher number"),
     ("title", "name for people"),
     ("inherits", "the parent pack; none for a root"),
-    ("domain", "the residency domain that stores residents' linked data"),
-    ("applies", "to whom: resident, present"),
+    ("domain", "the domain that stores residents' data; only in a root"),
+    ("codes", "other codes of the same place"),
     ("effective_from", "first day in force, UTC"),
-    ("effective_to", "last day in force"),
-    ("review_by", "day of the next review; 90 days later the pack counts as STRICT"),
-    ("set", "values of fields that an ancestor delegates"),
-    ("set.*", "value of a field that an ancestor delegates, in years"),
-    ("delegated", "fields that children may set"),
-    ("delegated.*", "a field that children may set, with its bounds"),
-    ("delegated.*.default", "value where no child sets one, in years"),
-    ("delegated.*.min", "least value a child may set, in years"),
-    ("delegated.*.max", "largest value a child may set, in years"),
-    ("delegated.*.cite", "the law that delegates"),
-    ("legal_basis", "citations of the law behind the rules"),
-    ("legal_basis.rule", "id of a rule, name of a section or of a set value, or a list of them"),
-    ("legal_basis.cite", "the citation"),
-    ("legal_basis.status", "firm, or differs where reasonable lawyers disagree"),
-    ("age_rules", "rules that apply from an age on"),
-    ("age_rules.id", "name of the rule, cited in legal_basis"),
-    ("age_rules.from", "first age in years, or { delegated = \"name\" }"),
-    ("age_rules.svc", "kinds of service it is limited to"),
-    ("age_rules.basis", "on what use rests"),
-    ("age_rules.without", "signals granted if the basis is not satisfied"),
-    ("age_rules.with", "signals granted if the basis is satisfied, `without` included"),
-    ("age_rules.events_without", "use of events if the basis is not satisfied"),
-    ("age_rules.events_with", "use of events if the basis is satisfied"),
-    ("unknown_age", "what an unknown age counts as: minor or adult"),
-    ("unknown_age.default", "for every service not named"),
-    ("unknown_age.general", "for general services"),
-    ("unknown_age.social", "for social networks"),
-    ("unknown_age.vlop", "for very large platforms"),
-    ("sensitive", "sensitive attributes"),
-    ("sensitive.basis", "basis that the use of sensitive attributes needs"),
-    ("sensitive.exclude", "attributes that are never features unless `sen` is granted"),
-    ("signals", "signals that the privacy control and the switch remove"),
-    ("signals.gpc", "signals that the Global Privacy Control removes"),
-    ("signals.toggle_off", "signals that the switch removes besides ses exp beh xpt sen"),
-    ("residency", "domains that may store or read linked data"),
-    ("residency.store_in", "domains where it may be stored"),
-    ("residency.process_in", "domains where it may be read"),
-    ("residency.primary_copy", "domains that must hold a copy"),
-    ("transfer_mechanisms", "legal grounds for sending data to other domains"),
-    ("transfer_mechanisms.to", "domains that the mechanism covers"),
-    ("transfer_mechanisms.mechanism", "the kind of mechanism"),
-    ("transfer_mechanisms.cite", "the citation"),
-    ("transfer_mechanisms.valid_until", "last day on which the mechanism is valid"),
-    ("rights", "deadlines for users' requests"),
-    ("rights.access_days", "days to answer a request for access"),
-    ("rights.erasure_days", "days to erase"),
-    ("retention", "how long data is kept"),
-    ("retention.profile_days", "days that an unused profile is kept"),
-    ("retention.events_days", "days that events are kept"),
-    ("retention.decision_log_days", "least and most days that decision logs are kept, [min, max]"),
-    ("transparency", "information and options that users must get"),
-    ("oversight", "duties towards the authorities"),
-    ("ranking", "bounds on rankings"),
-    ("ranking.k_min", "fewest people behind a released count"),
-    ("ranking.diversity_floor", "least diversity of a list, 0 to 1"),
-    ("ranking.local_share", "shares of a list, by jurisdiction of the items' origin"),
-    ("ranking.local_share.*", "share of a list, above 0 and up to 1"),
-    ("ranking.dp_epsilon_max", "largest privacy budget of released aggregates"),
-];
-
-/// Sections that a citation may name besides the ids of rules.
-pub(super) const CITED_SECTIONS: &[&str] = &[
-    "unknown_age",
-    "sensitive",
-    "signals",
-    "residency",
-    "rights",
-    "retention",
-    "transparency",
-    "oversight",
-    "ranking",
+    ("review_by", "day of the next review; from day 91 after it the place is STRICT"),
+    ("consent_age", "the age at which a child consents alone"),
+    ("consent_age.years", "the age in years"),
+    ("consent_age.lowest", "the lowest age that child packs may set"),
+    ("consent_age.cite", "the law behind it"),
+    ("consent_age.status", "firm, or differs where lawyers disagree"),
+    ("rules", "restrictions that all hold together"),
+    ("rules.service", "kinds of service that the rule is for"),
+    ("rules.purpose", "kinds of list that the rule is for"),
+    ("rules.below", "the rule is for people below this age, or below consent_age"),
+    ("rules.proof_needed", "how sure an age must be to escape `below`"),
+    ("rules.hours", "local hours, [from, before]"),
+    ("rules.basis", "the ground for the use of a profile"),
+    ("rules.without", "the richest variant while the basis is not met"),
+    ("rules.at_most", "the richest variant, whatever anybody consents to"),
+    ("rules.diversity_floor", "least diversity of a list, 0 to 1"),
+    ("rules.local_share", "least shares of a list, by the items' origin"),
+    ("rules.local_share.*", "share of a list, 0 to 1"),
+    ("rules.duties", "further duties of the operator, in plain words"),
+    ("rules.cite", "the law behind it"),
+    ("rules.status", "firm, or differs where lawyers disagree"),
+    ("limits", "numbers that hold for everybody"),
+    ("limits.access_days", "days to answer a request for access"),
+    ("limits.erasure_days", "days to answer a request for erasure"),
+    ("limits.profile_days", "most days that an unused profile is kept"),
+    ("limits.events_days", "most days that events are kept"),
+    ("limits.log_days", "days that the decision log is kept"),
+    ("limits.k_min", "fewest people behind a count"),
+    ("limits.dp_epsilon_max", "largest privacy budget of learned models"),
+    ("limits.cite", "the law behind it"),
+    ("limits.status", "firm, or differs where lawyers disagree"),
+    ("transfers", "permissions to read and store data in other domains"),
+    ("transfers.to", "the domains"),
+    ("transfers.until", "last day of the permission"),
+    ("transfers.cite", "the law behind it"),
+    ("transfers.status", "firm, or differs where lawyers disagree"),
 ];
 
 /// Returns the meaning of the field at `path`.
-pub(super) fn describe_field(path: &str) -> &'static str {
-    FIELDS.iter().find(|(field, _)| *field == path).map_or("", |(_, meaning)| meaning)
+pub(super) fn describe_field(fields: FieldTable, path: &str) -> &'static str {
+    fields.iter().find(|(field, _)| *field == path).map_or("", |(_, meaning)| meaning)
 }
 
 /// Returns the names that are allowed directly inside the table at `path`. An empty path means the root.
-pub(super) fn allowed_field_names(path: &str) -> Vec<&'static str> {
+pub(super) fn allowed_field_names(fields: FieldTable, path: &str) -> Vec<&'static str> {
     let inside = |field: &'static str| match path {
         "" => Some(field),
         _ => field.strip_prefix(path)?.strip_prefix('.'),
     };
-    FIELDS.iter().filter_map(|(field, _)| inside(field)).filter(|n| !n.contains('.')).collect()
+    fields.iter().filter_map(|(field, _)| inside(field)).filter(|n| !n.contains('.')).collect()
 }

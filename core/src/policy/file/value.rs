@@ -6,20 +6,32 @@ use std::str::FromStr;
 use jiff::civil::Date;
 use toml::de::{DeTable, DeValue};
 
+use super::STRICT_ID;
 use super::reader::describe_type_mismatch;
-use crate::ids::DomainId;
+use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::closed_enum::ClosedEnum;
 use crate::policy::domains::DomainSet;
-use crate::policy::lattice::{ExcludedAttributes, PrivacyEpsilon, Ratio};
+use crate::policy::lattice::{PrivacyEpsilon, Ratio};
+use crate::policy::limits::LimitKind;
 
-/// The most characters of a title or a citation.
+/// The most characters of a title.
 const TEXT_MAX: usize = 400;
+/// The most characters of a citation or a duty in schema 2.
+pub(super) const PROSE_MAX: usize = 4000;
 
 pub(super) fn text(value: &DeValue<'_>) -> Result<String, String> {
+    bounded_text(value, TEXT_MAX)
+}
+
+pub(super) fn prose(value: &DeValue<'_>) -> Result<String, String> {
+    bounded_text(value, PROSE_MAX)
+}
+
+fn bounded_text(value: &DeValue<'_>, chars_max: usize) -> Result<String, String> {
     match value.as_str() {
         Some(text) if text.trim().is_empty() => Err("is empty".to_owned()),
-        Some(text) if text.chars().count() > TEXT_MAX => {
-            Err(format!("has more than {TEXT_MAX} characters"))
+        Some(text) if text.chars().count() > chars_max => {
+            Err(format!("has more than {chars_max} characters"))
         }
         Some(text) => Ok(text.to_owned()),
         None => Err(describe_type_mismatch("a text", value)),
@@ -131,15 +143,28 @@ fn domain_list(value: &DeValue<'_>) -> Result<BTreeSet<DomainId>, String> {
     list.iter().map(|element| id(element.get_ref())).collect()
 }
 
-/// Parses a list of attributes, or `"all"`.
-pub(super) fn attributes(value: &DeValue<'_>) -> Result<ExcludedAttributes, String> {
-    match value {
-        DeValue::String(text) if text == "all" => Ok(ExcludedAttributes::All),
-        DeValue::Array(list) => list
-            .iter()
-            .map(|e| name(e.get_ref()))
-            .collect::<Result<_, _>>()
-            .map(ExcludedAttributes::Only),
-        other => Err(describe_type_mismatch("a list of attributes, or \"all\"", other)),
+pub(super) fn pack_id(value: &DeValue<'_>) -> Result<Jurisdiction, String> {
+    let pack: Jurisdiction = id(value)?;
+    match pack.as_str() {
+        STRICT_ID => Err(format!("`{STRICT_ID}` is built in")),
+        id if id.split('-').any(str::is_empty) => Err(format!("`{id}` has an empty part")),
+        _ => Ok(pack),
     }
+}
+
+/// Parses the code of a place as schema 2 writes it.
+pub(super) fn place_code(value: &DeValue<'_>) -> Result<Jurisdiction, String> {
+    let is_plain = |c: &char| c.is_ascii_uppercase() || c.is_ascii_digit() || *c == '-';
+    match value.as_str().and_then(|text| text.chars().find(|c| !is_plain(c))) {
+        Some(found) => Err(format!(
+            "has {found:?} (U+{:04X}): type the code with the Latin capitals A-Z, digits and `-`",
+            u32::from(found)
+        )),
+        None => pack_id(value),
+    }
+}
+
+pub(super) fn limit(kind: LimitKind) -> impl Fn(&DeValue<'_>) -> Result<u32, String> {
+    let (min, max) = kind.bounds();
+    integer(min, max)
 }

@@ -1,55 +1,66 @@
-//! Finds the law that applies between a home and a location on a day.
+//! Step 1 of a decision: finds the law that applies between a home and a location on a day.
 
 use std::sync::Arc;
 
 use jiff::civil::Date;
 
-use super::compile::PackSet;
+use super::{PackRef, PackResolution, PackSet, StrictReason};
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::domains::DomainSet;
-use crate::policy::effective::EffectivePolicy;
-use crate::policy::lattice::Strictness as _;
-use crate::policy::set::resolved::{PackRef, ResolvedPack};
-use crate::policy::set::timeline::{PackTimeline, StrictReason};
-use crate::policy::terms::ConnectingFactor;
+use crate::policy::{DomainSet, EffectivePolicy, PackFile, SignalSet, Strictness as _};
 
-/// The pack that a home or a location resolves to, or STRICT.
-#[derive(Debug, Clone, PartialEq)]
-pub enum PackResolution {
-    /// The place has a usable pack.
-    Pack(Arc<ResolvedPack>),
-    /// The place counts as STRICT.
-    Strict(StrictReason),
-}
-
-impl PackResolution {
-    /// Returns whether the place counts as STRICT.
-    #[must_use]
-    pub fn is_strict(&self) -> bool {
-        matches!(self, Self::Strict(_))
-    }
-
-    /// Returns the pack, or `None` for STRICT.
-    #[must_use]
-    pub fn as_pack(&self) -> Option<&Arc<ResolvedPack>> {
-        match self {
-            Self::Pack(pack) => Some(pack),
-            Self::Strict(_) => None,
-        }
-    }
-}
-
-/// The rules of the home or the location. During a roll-out, they combine the old and the new set.
-#[derive(Debug, Clone, PartialEq)]
+/// The law of the home or of the location on a day.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JurisdictionRules {
-    /// The pack of the place in the newest set, or STRICT.
+    /// The pack of the place, or STRICT.
     pub resolution: PackResolution,
+    /// The versions that hold beside it: the one that starts tomorrow, and the old one of a roll-out.
+    pub other_versions: Vec<PackResolution>,
     /// The domain of the place, or `None` for STRICT.
     pub domain: Option<DomainId>,
-    /// The domains where its linked data may be stored.
-    pub store_in: DomainSet,
-    /// The domains where its linked data may be read.
-    pub process_in: DomainSet,
+    /// The domains where its data may be read and stored.
+    pub reach: DomainSet,
+    /// The signals that suspensions take away.
+    pub suspended_signals: SignalSet,
+}
+
+impl JurisdictionRules {
+    pub(super) fn new(resolution: PackResolution, others: Vec<PackResolution>, day: Date) -> Self {
+        let mut rules = Self {
+            domain: resolution.domain().cloned(),
+            reach: resolution.reach_on(day),
+            resolution,
+            other_versions: Vec::new(),
+            suspended_signals: SignalSet::EMPTY,
+        };
+        for other in others {
+            if rules.versions().all(|known| *known != other) {
+                rules.reach = rules.reach.intersection(&other.reach_on(day));
+                rules.other_versions.push(other);
+            }
+        }
+        rules
+    }
+
+    fn versions(&self) -> impl Iterator<Item = &PackResolution> {
+        std::iter::once(&self.resolution).chain(&self.other_versions)
+    }
+
+    /// Iterates over all files that hold. An ancestor of two versions comes twice.
+    pub fn files(&self) -> impl Iterator<Item = &Arc<PackFile>> {
+        self.versions().flat_map(PackResolution::files)
+    }
+
+    /// Returns whether the domain of `other` is in the reach.
+    #[must_use]
+    pub fn can_reach(&self, other: &Self) -> bool {
+        other.domain.as_ref().is_some_and(|domain| self.reach.contains(domain))
+    }
+
+    pub(super) fn to_policy(&self) -> EffectivePolicy {
+        self.other_versions
+            .iter()
+            .fold(self.resolution.to_policy(), |met, other| met.meet(&other.to_policy()))
+    }
 }
 
 /// The law that applies between two places on a day.
@@ -58,11 +69,11 @@ pub struct JurisdictionRules {
 /// same.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApplicableLaw {
-    /// The rules of the home.
+    /// The law of the home.
     pub home: JurisdictionRules,
-    /// The rules of the location.
+    /// The law of the location.
     pub location: JurisdictionRules,
-    /// The meet of both policies: the stricter value of each field.
+    /// The rules and limits of both.
     pub policy: Arc<EffectivePolicy>,
     /// The packs that apply: the home's, the location's, then their ancestors.
     pub packs: Arc<[PackRef]>,
@@ -72,9 +83,25 @@ pub struct ApplicableLaw {
     pub strictest_law_applied: bool,
 }
 
+impl ApplicableLaw {
+    pub(crate) fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
+        Self {
+            policy: Arc::new(home.to_policy().meet(&location.to_policy())),
+            packs: collect_pack_refs(&home, &location),
+            jurisdiction_unknown: home.resolution.is_strict() || location.resolution.is_strict(),
+            strictest_law_applied: is_unrelated(&home.resolution, &location.resolution),
+            home,
+            location,
+        }
+    }
+
+    pub(crate) fn suspended_signals(&self) -> SignalSet {
+        self.home.suspended_signals.union(self.location.suspended_signals)
+    }
+}
+
 impl PackSet {
-    /// Resolves the law that applies. Unknown ids count as STRICT. The type [`Jurisdiction`] rules out malformed
-    /// ones.
+    /// Resolves the law that applies. Unknown codes count as STRICT.
     #[must_use]
     pub fn resolve_law(
         &self,
@@ -82,72 +109,47 @@ impl PackSet {
         location: &Jurisdiction,
         date: Date,
     ) -> ApplicableLaw {
-        let homes = self.resolve_place(home, ConnectingFactor::Resident, date);
-        let locations = self.resolve_place(location, ConnectingFactor::Present, date);
-        let strictest_law_applied = homes.iter().zip(&locations).any(|(h, l)| is_unrelated(h, l));
-        let policies = homes.iter().chain(&locations).zip(self.timelines.iter().cycle());
-        let policy = meet_policies(policies.map(|(place, timeline)| policy_of(place, timeline)));
-        let packs = collect_pack_refs(homes.iter().chain(&locations));
-        let (home, location) = (merge_rules(homes), merge_rules(locations));
-        let jurisdiction_unknown = home.resolution.is_strict() || location.resolution.is_strict();
-        let moving = |place: &JurisdictionRules| {
-            matches!(place.resolution, PackResolution::Strict(StrictReason::Moving))
-        };
-        let policy = match moving(&home) || moving(&location) || has_infeasible_quotas(&policy) {
-            true => Arc::new(EffectivePolicy::strictest_with_bounds([&*policy].into_iter())),
-            false => policy,
-        };
-        ApplicableLaw { home, location, policy, packs, jurisdiction_unknown, strictest_law_applied }
+        ApplicableLaw::new(self.resolve_place(home, date), self.resolve_place(location, date))
     }
 
-    fn resolve_place(
-        &self,
-        place: &Jurisdiction,
-        factor: ConnectingFactor,
-        date: Date,
-    ) -> Vec<PackResolution> {
-        self.timelines
-            .iter()
-            .map(|timeline| resolve_in_timeline(timeline, place, factor, date))
-            .collect()
-    }
-}
-
-fn resolve_in_timeline(
-    timeline: &PackTimeline,
-    place: &Jurisdiction,
-    factor: ConnectingFactor,
-    date: Date,
-) -> PackResolution {
-    match timeline.find_pack(place, date) {
-        Err(reason) => PackResolution::Strict(reason),
-        Ok(pack) => match pack.find_applicable_pack(factor) {
-            Some(pack) => PackResolution::Pack(Arc::clone(pack)),
-            None => PackResolution::Strict(StrictReason::AppliesToNobody),
-        },
+    /// Resolves the law of one place.
+    #[must_use]
+    pub fn resolve_place(&self, place: &Jurisdiction, day: Date) -> JurisdictionRules {
+        let (mut current, mut upcoming) = (Vec::new(), Vec::new());
+        for timeline in &self.timelines {
+            let today = timeline.find_pack(place, day);
+            // A law must be in force everywhere on earth when its day begins there.
+            let tomorrow = timeline.find_pack(place, day.tomorrow().unwrap_or(day));
+            upcoming.extend((tomorrow != today).then_some(tomorrow));
+            let has_expired =
+                today.files().iter().filter_map(|file| file.expires_on()).any(|first| first <= day);
+            current.push(if has_expired {
+                PackResolution::Strict(StrictReason::Expired)
+            } else {
+                today
+            });
+        }
+        let mut rules =
+            JurisdictionRules::new(choose_resolution(&current), [current, upcoming].concat(), day);
+        let holding =
+            self.suspensions.iter().filter(|suspension| suspension.scope.covers(place, &rules));
+        rules.suspended_signals =
+            holding.flat_map(|suspension| suspension.target.removed_signals().iter()).collect();
+        rules
     }
 }
 
-fn policy_of(resolution: &PackResolution, timeline: &PackTimeline) -> Arc<EffectivePolicy> {
-    resolution
-        .as_pack()
-        .map_or_else(|| Arc::clone(&timeline.strict), |pack| Arc::clone(&pack.policy))
-}
-
-/// Returns the meet of the policies. It copies nothing if all are the same policy.
-fn meet_policies(policies: impl Iterator<Item = Arc<EffectivePolicy>>) -> Arc<EffectivePolicy> {
-    policies
-        .reduce(|met, next| match Arc::ptr_eq(&met, &next) {
-            true => met,
-            false => Arc::new(met.meet(&next)),
-        })
-        .unwrap_or_else(|| Arc::new(EffectivePolicy::strict()))
-}
-
-/// Returns whether no slate can reach all origin quotas of a policy. Such a policy counts as STRICT, so it serves the
-/// editors' list.
-fn has_infeasible_quotas(policy: &EffectivePolicy) -> bool {
-    policy.fields().local_share.is_infeasible()
+/// Returns the pack in the newest set. The place is STRICT if it is so in any set, or if their domains differ.
+fn choose_resolution(by_set: &[PackResolution]) -> PackResolution {
+    let agreed = by_set
+        .first()
+        .filter(|newest| by_set.iter().all(|other| other.domain() == newest.domain()));
+    by_set
+        .iter()
+        .find(|found| found.is_strict())
+        .or(agreed)
+        .cloned()
+        .unwrap_or(PackResolution::Strict(StrictReason::Moving))
 }
 
 /// Returns whether neither pack is an ancestor of the other. STRICT counts as a pack that is related to no other.
@@ -159,60 +161,15 @@ fn is_unrelated(home: &PackResolution, location: &PackResolution) -> bool {
     }
 }
 
-fn collect_pack_refs<'a>(resolutions: impl Iterator<Item = &'a PackResolution>) -> Arc<[PackRef]> {
-    let chains: Vec<Vec<PackRef>> = resolutions
-        .map(|resolution| {
-            resolution
-                .as_pack()
-                .map_or_else(|| vec![PackRef::strict()], |pack| pack.pack_refs.clone())
-        })
-        .collect();
-    let leaves = chains.iter().filter_map(|chain| chain.first());
-    let ancestors = chains.iter().flat_map(|chain| chain.iter().skip(1));
+fn collect_pack_refs(home: &JurisdictionRules, location: &JurisdictionRules) -> Arc<[PackRef]> {
+    let chains = || home.versions().chain(location.versions()).map(PackResolution::files);
+    let ancestors = chains().flat_map(|chain| chain.iter().skip(1).map(Some));
     let mut found: Vec<PackRef> = Vec::new();
-    for reference in leaves.chain(ancestors) {
-        if !found.contains(reference) {
-            found.push(reference.clone());
+    for file in chains().map(<[_]>::first).chain(ancestors) {
+        let reference = file.map_or_else(PackRef::strict, |file| PackRef::from_file(file));
+        if !found.contains(&reference) {
+            found.push(reference);
         }
     }
     found.into()
-}
-
-/// Merges the results of all sets for one place. The place counts as STRICT if it does so in any set, or if the sets
-/// disagree on its domain.
-fn merge_rules(resolutions: Vec<PackResolution>) -> JurisdictionRules {
-    let mut packs = Vec::new();
-    for resolution in &resolutions {
-        match resolution {
-            PackResolution::Pack(pack) => packs.push(Arc::clone(pack)),
-            PackResolution::Strict(reason) => return strict_rules(*reason),
-        }
-    }
-    let Some((newest, older)) = packs.split_first() else {
-        return strict_rules(StrictReason::Unknown);
-    };
-    if older.iter().any(|pack| pack.domain != newest.domain) {
-        return strict_rules(StrictReason::Moving);
-    }
-    let fields = newest.policy.fields();
-    let (store_in, process_in) = (fields.store_in.clone(), fields.process_in.clone());
-    let met = older.iter().fold((store_in, process_in), |(store, process), pack| {
-        let fields = pack.policy.fields();
-        (store.meet(&fields.store_in), process.meet(&fields.process_in))
-    });
-    JurisdictionRules {
-        domain: newest.domain.clone(),
-        store_in: met.0,
-        process_in: met.1,
-        resolution: PackResolution::Pack(Arc::clone(newest)),
-    }
-}
-
-fn strict_rules(reason: StrictReason) -> JurisdictionRules {
-    JurisdictionRules {
-        resolution: PackResolution::Strict(reason),
-        domain: None,
-        store_in: DomainSet::none(),
-        process_in: DomainSet::none(),
-    }
 }

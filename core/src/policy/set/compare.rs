@@ -1,148 +1,159 @@
-//! Compares two versions of a pack field by field, each with its parents.
+//! Compares two sets of packs over all places and days, or two single packs.
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 use std::sync::Arc;
 
-use super::compile::PackSet;
-use super::error::{PackSetErrorKind, PackSetErrors};
-use crate::policy::diff::{FieldChange, StrictnessChange, diff_policies};
-use crate::policy::file::{DelegatedField, PackFile};
-use crate::policy::lattice::{LogRetentionDays, UpperBound};
-use crate::policy::set::resolve::PackErrorExt as _;
-use crate::policy::set::resolved::ResolvedPack;
-use crate::policy::set::{resolve, timeline};
+use jiff::civil::Date;
 
-/// Compares two packs, each with the parents found in its set. Those are the parents in force on the pack's first
-/// day, or else the first to come into force.
+use super::compare_rules::{ChangeList, FieldChange};
+use super::compile::list_turning_days;
+use super::faults::make_error;
+use super::{JurisdictionRules, PackResolution, PackSet, PackSetErrorKind, PackSetErrors};
+use crate::ids::Jurisdiction;
+use crate::policy::lattice::UpperBound;
+use crate::policy::{PackFile, StrictnessChange};
+
+/// A change of the law that some places share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlaceChange {
+    /// The codes of the places.
+    pub places: BTreeSet<Jurisdiction>,
+    /// The first day of the difference.
+    pub from: Date,
+    /// The differences.
+    pub fields: Vec<FieldChange>,
+}
+
+/// Classifies a change over every place, every day from `from` on, and every request.
 ///
-/// Some fields have no order of strictness: the parent, the domain and the connecting factors. A change of those is
-/// incomparable. An earlier review is a tightening. The first and last day are not compared, since they only schedule
-/// the pack.
+/// A place that becomes STRICT loses its duties, floors and limits. If it had any, that is no tightening.
+#[must_use]
+pub fn compare_sets(old: &PackSet, new: &PackSet, from: Date) -> StrictnessChange {
+    FieldChange::combine_all(diff_sets(old, new, from).iter().flat_map(|change| &change.fields))
+}
+
+/// Lists the differences that [`compare_sets`] classifies.
+///
+/// Each place is compared alone. That covers all pairs of home and location, since a meet keeps the order.
+#[must_use]
+pub fn diff_sets(old: &PackSet, new: &PackSet, from: Date) -> Vec<PlaceChange> {
+    let places = list_affected_codes(old, new);
+    let mut compared: Vec<([JurisdictionRules; 2], usize)> = Vec::new();
+    let mut changes: Vec<PlaceChange> = Vec::new();
+    for day in &old.list_turning_days(from) | &new.list_turning_days(from) {
+        for place in &places {
+            let laws = [old, new].map(|set| set.resolve_place(place, day));
+            let known = compared.iter().find(|(other, _)| *other == laws).map(|(_, at)| *at);
+            let at = known.unwrap_or_else(|| {
+                let mut list = ChangeList::default();
+                list.compare_laws(&laws);
+                let at = changes
+                    .iter()
+                    .position(|change| change.fields == list.fields)
+                    .unwrap_or_else(|| {
+                        changes.push(PlaceChange {
+                            places: BTreeSet::new(),
+                            from: day,
+                            fields: list.fields,
+                        });
+                        changes.len() - 1
+                    });
+                compared.push((laws, at));
+                at
+            });
+            if let Some(change) = changes.get_mut(at) {
+                change.places.insert(place.clone());
+            }
+        }
+    }
+    changes.retain(|change| !change.fields.is_empty());
+    changes
+}
+
+/// Returns the codes that can lead to a changed pack, or to one that inherits from it.
+fn list_affected_codes(old: &PackSet, new: &PackSet) -> BTreeSet<Jurisdiction> {
+    let mut codes = &old.list_codes() | &new.list_codes();
+    let ([was], [is]) = (old.timelines.as_slice(), new.timelines.as_slice()) else { return codes };
+    if old.suspensions != new.suspensions || was.unusable_packs != is.unusable_packs {
+        return codes;
+    }
+    let files = || was.files().chain(is.files());
+    let mut changed: BTreeSet<_> = files()
+        .map(|file| file.pack())
+        .filter(|pack| was.versions.get(pack) != is.versions.get(pack))
+        .collect();
+    while let Some(child) = files().find(|file| {
+        !changed.contains(file.pack())
+            && file.parent().is_some_and(|parent| changed.contains(parent))
+    }) {
+        changed.insert(child.pack());
+    }
+    let is_changed = |code: &str| {
+        [was, is]
+            .iter()
+            .filter_map(|set| set.claims.get(code))
+            .flatten()
+            .any(|file| changed.contains(file.pack()))
+    };
+    codes.retain(|code| {
+        [code, &code.to_two_letters(), &code.to_canonical()]
+            .iter()
+            .any(|spelling| spelling.prefixes().any(is_changed))
+    });
+    codes
+}
+
+/// Compares two packs as if both began on the same day, each with the parents found in its set.
 ///
 /// # Errors
-/// [`PackSetErrors`] if a pack can't be merged with its parents.
+/// [`PackSetErrors`] if a parent is missing, or the parents form a ring.
 pub fn diff_packs(
     (old, old_set): (&PackFile, &PackSet),
     (new, new_set): (&PackFile, &PackSet),
 ) -> Result<Vec<FieldChange>, PackSetErrors> {
-    let (was, is) = (old_set.resolve_with_parents(old)?, new_set.resolve_with_parents(new)?);
-    let mut changes = vec![
-        diff_unordered("inherits", old.parent.as_ref(), new.parent.as_ref()),
-        diff_unordered("domain", was.domain.as_ref(), is.domain.as_ref()),
-        diff_unordered("applies", Some(&old.connecting_factors), Some(&new.connecting_factors)),
-        FieldChange::new(
-            "review_by",
-            StrictnessChange::compare_values(
-                &UpperBound(old.review_by),
-                &UpperBound(new.review_by),
-            ),
-            format_optional(old.review_by.as_ref()),
-            format_optional(new.review_by.as_ref()),
-        ),
-    ];
-    let names: BTreeSet<&Box<str>> =
-        old.delegated_fields.keys().chain(new.delegated_fields.keys()).collect();
-    for name in names {
-        changes.push(diff_delegated_field(
-            name,
-            old.delegated_fields.get(name),
-            new.delegated_fields.get(name),
-        ));
+    let from = old.effective_from().max(new.effective_from());
+    let chains =
+        [old_set.resolve_with_parents(old, from)?, new_set.resolve_with_parents(new, from)?];
+    let mut list = ChangeList::default();
+    list.compare("review_by", [old, new].map(|file| UpperBound(file.review_by())));
+    if old.pack() == new.pack() {
+        let codes = [old, new]
+            .map(|file| file.codes().iter().map(Jurisdiction::as_str).collect::<BTreeSet<_>>());
+        list.compare_by(
+            "codes",
+            codes.map(|codes| format!("[{}]", Vec::from_iter(codes).join(" "))),
+            PartialEq::eq,
+        );
     }
-    changes.extend(diff_policies(&was.policy, &is.policy));
-    Ok(changes)
-}
-
-fn diff_unordered<T: PartialEq + Display>(
-    field: &str,
-    old: Option<&T>,
-    new: Option<&T>,
-) -> FieldChange {
-    let change = if old == new { StrictnessChange::Same } else { StrictnessChange::Incomparable };
-    FieldChange::new(field, change, format_optional(old), format_optional(new))
-}
-
-/// Formats a value as in the pack file. A value that the file leaves out is `none`.
-fn format_optional(value: Option<&impl Display>) -> String {
-    value.map_or_else(|| "none".to_owned(), ToString::to_string)
-}
-
-/// Compares a delegated field. Narrower bounds are a tightening. If only one version delegates the field, the change
-/// is incomparable.
-fn diff_delegated_field(
-    name: &str,
-    old: Option<&DelegatedField>,
-    new: Option<&DelegatedField>,
-) -> FieldChange {
-    let bounds = |field: &DelegatedField| LogRetentionDays {
-        min: field.min.into(),
-        max: UpperBound(Some(field.max.into())),
-    };
-    let change = match (old, new) {
-        (Some(old), Some(new)) => StrictnessChange::compare_values(&bounds(old), &bounds(new)),
-        _ => StrictnessChange::Incomparable,
-    };
-    let shown = |field: Option<&DelegatedField>| match field {
-        Some(DelegatedField { default, min, max, .. }) => {
-            format!("default = {default}, min = {min}, max = {max}")
-        }
-        None => "not delegated".to_owned(),
-    };
-    FieldChange::new(&format!("delegated.{name}"), change, shown(old), shown(new))
+    let days =
+        chains.iter().flat_map(PackResolution::files).flat_map(|file| list_turning_days(file));
+    for day in days.map(|day| day.max(from)).collect::<BTreeSet<_>>() {
+        list.compare_laws(
+            &chains.clone().map(|chain| JurisdictionRules::new(chain, Vec::new(), day)),
+        );
+    }
+    Ok(list.fields)
 }
 
 impl PackSet {
-    /// Merges a pack with the parents that this set has for it.
-    fn resolve_with_parents(&self, file: &PackFile) -> Result<ResolvedPack, PackSetErrors> {
-        let refused = |errors: Vec<PackSetErrorKind>| PackSetErrors(file.make_errors(&errors));
+    /// Joins a pack with the parents that count on a day, or else with their first versions.
+    fn resolve_with_parents(
+        &self,
+        file: &PackFile,
+        day: Date,
+    ) -> Result<PackResolution, PackSetErrors> {
+        let refuse = |fault| PackSetErrors(vec![make_error(file, fault)]);
         let mut chain = vec![Arc::new(file.clone())];
-        while let Some(parent) = chain.last().and_then(|file| file.parent.clone()) {
-            if chain.iter().any(|file| file.pack == parent) {
-                return Err(refused(vec![PackSetErrorKind::Cycle { by: parent.to_string() }]));
+        while let Some(parent) = chain.last().and_then(|file| file.parent().cloned()) {
+            if chain.iter().any(|file| *file.pack() == parent) {
+                return Err(refuse(PackSetErrorKind::Cycle { by: parent.to_string() }));
             }
-            let versions: Vec<Arc<PackFile>> = (self.timelines.iter())
-                .flat_map(|timeline| timeline.files.get(&parent).into_iter().flatten().cloned())
-                .collect();
-            let found = timeline::in_force(&versions, file.effective_from)
-                .or_else(|| versions.iter().min_by_key(|parent| parent.effective_from));
-            let missing =
-                || refused(vec![PackSetErrorKind::MissingParent { parent: parent.to_string() }]);
+            let found = self.timelines.iter().find_map(|set| {
+                set.find_version(&parent, day).or_else(|| set.versions.get(&parent)?.first())
+            });
+            let missing = || refuse(PackSetErrorKind::MissingParent { parent: parent.to_string() });
             chain.push(Arc::clone(found.ok_or_else(missing)?));
         }
-        let pack_refs = chain.iter().map(|file| timeline::file_to_pack_ref(file)).collect();
-        resolve::resolve_chain(&chain, pack_refs, None, file.effective_from).map_err(refused)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn changes_show_the_values_of_the_pack_files() {
-        let texts = [
-            include_str!("../../../../deploy/policies/EU.toml"),
-            include_str!("../../../../deploy/policies/US.toml"),
-            include_str!("../../../../deploy/policies/US-CA.2026.toml"),
-        ];
-        let files = texts.map(|text| PackFile::parse(text).unwrap());
-        let packs = PackSet::compile(files.clone()).unwrap();
-        let [eu, us, california] = &files;
-        let compare = |old, new| {
-            let changes = diff_packs((old, &packs), (new, &packs)).unwrap();
-            // These are the changes that the comparison of policies does not cover.
-            let fields = ["inherits", "domain", "applies", "delegated.digital_consent_age"];
-            (changes.iter())
-                .filter(|one| one.change != StrictnessChange::Same)
-                .filter(|one| fields.contains(&one.field.as_str()))
-                .map(|one| format!("{}: {} -> {}", one.field, one.old, one.new))
-                .collect::<Vec<_>>()
-        };
-        let delegated = "delegated.digital_consent_age: default = 16, min = 13, max = 16";
-        let expected = ["domain: eu -> us".to_owned(), format!("{delegated} -> not delegated")];
-        assert_eq!(compare(eu, us), expected);
-        let expected = ["inherits: none -> US", "applies: resident present -> resident"];
-        assert_eq!(compare(us, california), expected);
+        Ok(PackResolution::from_chain(chain))
     }
 }

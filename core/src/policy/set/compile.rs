@@ -1,31 +1,32 @@
-//! Compiles packs into a set. [`PackSet::compile`] rejects invalid packs, so it serves checks of files.
-//! [`PackSet::compile_lenient`] counts them as STRICT, so a running cluster keeps the valid ones.
+//! Compiles packs into a set. [`PackSet::compile`] refuses faulty versions, so it serves checks of files.
+//! [`PackSet::compile_lenient`] puts them aside, so a running cluster keeps the sound ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::error::{PackSetError, PackSetErrorKind, PackSetErrors, PackWarning};
-use super::warnings;
+use jiff::civil::Date;
+
+use super::timeline::PackTimeline;
+use super::{PackSetError, PackSetErrors, Suspension, SuspensionScope, faults};
 use crate::ids::Jurisdiction;
-use crate::policy::file::PackFile;
-use crate::policy::lattice::Strictness as _;
-use crate::policy::set::resolve::PackErrorExt as _;
-use crate::policy::set::timeline::PackTimeline;
+use crate::place_code::respelled_codes;
+use crate::policy::PackFile;
 
 /// A pack that was read, or the id of an unreadable one.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PackSource {
     /// The pack was read.
     Read(Arc<PackFile>),
-    /// The pack can't be read. It counts as STRICT, whatever its other versions say.
+    /// A version can't be read. The place counts as STRICT if it has no sound one.
     Unreadable(Jurisdiction),
 }
 
 /// A set of compiled packs. During a roll-out it holds the old and the new packs, and the meet of both applies.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PackSet {
+    /// The newest set comes first.
     pub(super) timelines: Vec<Arc<PackTimeline>>,
-    warnings: Arc<[PackWarning]>,
+    pub(super) suspensions: Vec<Suspension>,
 }
 
 impl PackSet {
@@ -35,66 +36,51 @@ impl PackSet {
         Self::compile_lenient([]).0
     }
 
-    /// Compiles packs. All of them must be valid.
+    /// Compiles packs. All of them must be sound.
     ///
     /// # Errors
-    /// [`PackSetErrors`] with all errors:
-    ///
-    /// - a parent is missing, or packs inherit from each other in a cycle
-    /// - a value is outside its delegated bounds
-    /// - two files have the same version
-    /// - with its parents, a pack grants younger users more than older ones
-    /// - origin quotas exceed a whole slate
+    /// [`PackSetErrors`], with one error for each version that [`PackSet::compile_lenient`] would put aside.
     pub fn compile(files: impl IntoIterator<Item = PackFile>) -> Result<Self, PackSetErrors> {
-        let sources = files.into_iter().map(|file| PackSource::Read(Arc::new(file)));
-        let (timeline, mut errors) = build_timeline(sources, BTreeSet::new());
-        errors.extend(find_quota_conflicts(&timeline));
-        if errors.is_empty() {
-            Ok(Self::from_timeline(timeline))
-        } else {
-            Err(PackSetErrors(errors.into_iter().collect()))
-        }
+        let (set, errors) =
+            Self::compile_lenient(files.into_iter().map(Arc::new).map(PackSource::Read));
+        if errors.is_empty() { Ok(set) } else { Err(PackSetErrors(errors)) }
     }
 
-    /// Compiles all valid packs. A pack with an error counts as STRICT, and the others are not affected.
-    ///
-    /// Two packs whose origin quotas exceed a slate together are kept. If both apply to a request, STRICT holds.
+    /// Compiles all sound versions, and returns the errors of the others. A pack without a sound version is STRICT.
     pub fn compile_lenient(
         sources: impl IntoIterator<Item = PackSource>,
     ) -> (Self, Vec<PackSetError>) {
-        let sources: Vec<PackSource> = sources.into_iter().collect();
-        let (mut timeline, mut errors) = (build_timeline(sources.clone(), BTreeSet::new())).clone();
-        let unusable_packs: BTreeSet<Jurisdiction> =
-            errors.iter().filter_map(|error| error.pack.parse().ok()).collect();
-        if !unusable_packs.is_empty() {
-            timeline = self::build_timeline(sources, unusable_packs).0;
+        let (mut files, mut names) = (Vec::new(), BTreeSet::new());
+        for source in sources {
+            match source {
+                PackSource::Read(file) => files.push(file),
+                PackSource::Unreadable(pack) => _ = names.insert(pack),
+            }
         }
-        errors.extend(find_quota_conflicts(&timeline));
-        (Self::from_timeline(timeline), errors.into_iter().collect())
+        names.extend(files.iter().map(|file| file.pack().clone()));
+        let (mut timeline, errors) = faults::select_sound_versions(files);
+        names.retain(|pack| !timeline.versions.contains_key(pack));
+        timeline.unusable_packs = names.iter().map(|pack| pack.to_capitals().into()).collect();
+        (Self { timelines: vec![Arc::new(timeline)], suspensions: Vec::new() }, errors)
     }
 
-    fn from_timeline(timeline: PackTimeline) -> Self {
-        let warnings = warnings::collect_undated_warnings(&timeline).into_iter().collect();
-        Self { timelines: vec![Arc::new(timeline)], warnings }
+    /// Returns the same packs under these suspensions, in place of any earlier ones.
+    #[must_use]
+    pub fn with_suspensions(&self, suspensions: &[Suspension]) -> Self {
+        Self { timelines: self.timelines.clone(), suspensions: suspensions.to_vec() }
     }
 
-    /// Returns this set with one more pack.
-    ///
-    /// # Errors
-    /// [`PackSetErrors`], as for [`PackSet::compile`]. This set stays unchanged.
-    pub fn with_pack(&self, pack: PackFile) -> Result<Self, PackSetErrors> {
-        Self::compile(self.packs().cloned().chain([pack]))
-    }
-
-    /// Returns a set that holds the old and the new packs. Each decision uses the meet of both. A jurisdiction that
-    /// has different domains in the two counts as STRICT until the roll-out is done.
+    /// Returns a set in which the packs and suspensions of both hold. A place that has different domains in the two
+    /// counts as STRICT until the roll-out is done.
     #[must_use]
     pub fn for_rollout(old: &Self, new: &Self) -> Self {
-        let mut timelines = new.timelines.clone();
-        timelines.extend(
-            old.timelines.iter().filter(|timeline| !new.timelines.contains(timeline)).cloned(),
-        );
-        Self { timelines, warnings: Arc::clone(&new.warnings) }
+        fn join<T: Clone + PartialEq>(new: &[T], old: &[T]) -> Vec<T> {
+            new.iter().chain(old.iter().filter(|one| !new.contains(one))).cloned().collect()
+        }
+        Self {
+            timelines: join(&new.timelines, &old.timelines),
+            suspensions: join(&new.suspensions, &old.suspensions),
+        }
     }
 
     /// Returns whether the set holds old and new packs.
@@ -103,11 +89,11 @@ impl PackSet {
         self.timelines.len() > 1
     }
 
-    /// Iterates over all packs, by id and version. During a roll-out this includes both sets.
+    /// Iterates over all sound packs, by id and version. During a roll-out this includes both sets.
     pub fn packs(&self) -> impl Iterator<Item = &PackFile> {
-        let files = self.timelines.iter().flat_map(|timeline| timeline.files.values().flatten());
+        let files = self.timelines.iter().flat_map(|timeline| timeline.files());
         let unique: BTreeMap<_, &PackFile> =
-            files.map(|file| ((&file.pack, file.version, file.hash), &**file)).collect();
+            files.map(|file| ((file.pack(), file.version(), file.hash), &**file)).collect();
         unique.into_values()
     }
 
@@ -115,65 +101,63 @@ impl PackSet {
     #[must_use]
     pub fn find_pack(&self, pack: &Jurisdiction, version: Option<u32>) -> Option<&PackFile> {
         self.packs()
-            .filter(|file| file.pack == *pack && version.is_none_or(|v| v == file.version))
+            .filter(|file| file.pack() == pack && version.is_none_or(|v| v == file.version()))
             .last()
     }
 
-    /// Iterates over the packs that count as STRICT because they are unreadable or have errors.
-    pub fn unusable_packs(&self) -> impl Iterator<Item = &Jurisdiction> {
-        self.timelines.iter().flat_map(|timeline| &timeline.unusable_packs)
+    /// Iterates over the packs that count as STRICT because no version is sound.
+    pub fn unusable_packs(&self) -> impl Iterator<Item = &str> {
+        self.timelines.iter().flat_map(|timeline| &timeline.unusable_packs).map(String::as_str)
     }
 
-    /// Returns the warnings for a compliance officer that don't depend on the day.
-    #[must_use]
-    pub fn warnings(&self) -> &[PackWarning] {
-        &self.warnings
+    /// Returns every code that the set tells apart. Any other code has the law of one of these, or is STRICT.
+    pub(crate) fn list_codes(&self) -> BTreeSet<Jurisdiction> {
+        let claimed =
+            self.timelines.iter().flat_map(|timeline| timeline.claims.keys()).map(String::as_str);
+        let mut codes: BTreeSet<Jurisdiction> =
+            claimed.chain(self.unusable_packs()).filter_map(|code| code.parse().ok()).collect();
+        for suspension in &self.suspensions {
+            if let SuspensionScope::Place(place) = &suspension.scope {
+                codes.extend([place.to_capitals(), place.to_canonical()]);
+            }
+        }
+        // `DE` and `DE-BY` also find the packs `EU` and `EU-DE-BY` of schema 1.
+        let old_packs: Vec<_> =
+            self.packs().filter(|file| file.schema() == 1).map(PackFile::pack).collect();
+        for short in respelled_codes().filter(|_| !old_packs.is_empty()) {
+            let prefix = format!("{}-", short.to_canonical());
+            let parts = old_packs.iter().filter_map(|pack| pack.as_str().strip_prefix(&prefix));
+            codes.extend(parts.filter_map(|part| format!("{short}-{part}").parse().ok()));
+            codes.insert(short);
+        }
+        codes
     }
 
-    /// Returns the warnings for a compliance officer on a day: reviews that are due, and packs and mechanisms that
-    /// have ended.
+    /// Returns the unclaimed codes that find a pack only while it is written in schema 1.
     #[must_use]
-    pub fn warnings_on(&self, day: jiff::civil::Date) -> Vec<PackWarning> {
-        self.packs().flat_map(|file| warnings::collect_dated_warnings(file, day)).collect()
+    pub fn list_implied_codes(&self, pack: &Jurisdiction) -> Vec<Jurisdiction> {
+        let is_implied = |code: &Jurisdiction| {
+            self.timelines.iter().all(|timeline| {
+                !timeline.claims.contains_key(code.as_str())
+                    && timeline
+                        .find_pack(code, Date::MAX)
+                        .as_pack()
+                        .is_some_and(|found| found.pack() == pack)
+            })
+        };
+        self.list_codes().into_iter().filter(is_implied).collect()
+    }
+
+    /// Returns `from`, and every later day on which some law differs from that of the day before.
+    pub(crate) fn list_turning_days(&self, from: Date) -> BTreeSet<Date> {
+        self.packs().flat_map(list_turning_days).filter(|day| *day > from).chain([from]).collect()
     }
 }
 
-fn build_timeline(
-    sources: impl IntoIterator<Item = PackSource>,
-    mut unusable_packs: BTreeSet<Jurisdiction>,
-) -> (PackTimeline, BTreeSet<PackSetError>) {
-    let mut files: BTreeMap<Jurisdiction, Vec<Arc<PackFile>>> = BTreeMap::new();
-    for source in sources {
-        match source {
-            PackSource::Read(file) => files.entry(file.pack.clone()).or_default().push(file),
-            PackSource::Unreadable(pack) => {
-                unusable_packs.insert(pack);
-            }
-        }
-    }
-    for versions in files.values_mut() {
-        versions.sort_by_key(|file| (file.version, file.hash));
-    }
-    PackTimeline::build(files, unusable_packs)
-}
-
-/// Finds pairs of packs whose origin quotas no slate can reach together.
-fn find_quota_conflicts(timeline: &PackTimeline) -> BTreeSet<PackSetError> {
-    let mut errors = BTreeSet::new();
-    for packs in timeline.by_date_range() {
-        let sharing: Vec<_> =
-            packs.iter().filter(|pack| !pack.policy.fields().local_share.0.is_empty()).collect();
-        for (i, one) in sharing.iter().enumerate() {
-            for other in sharing.iter().skip(i + 1) {
-                let quotas = &one.policy.fields().local_share;
-                let met = quotas.meet(&other.policy.fields().local_share);
-                if let (true, Some(leaf)) = (met.is_infeasible(), one.inheritance_chain.first()) {
-                    let (sum, other) = (met.required_total().to_string(), other.pack.to_string());
-                    errors
-                        .insert(leaf.make_error(PackSetErrorKind::InfeasibleQuotas { sum, other }));
-                }
-            }
-        }
-    }
-    errors
+/// Iterates over the days on which a version begins to hold, holds alone, loses a transfer, or expires.
+pub(super) fn list_turning_days(file: &PackFile) -> impl Iterator<Item = Date> {
+    let ends = file.transfers().iter().filter_map(|transfer| transfer.until?.tomorrow().ok());
+    ends.chain(file.effective_from().yesterday())
+        .chain([file.effective_from()])
+        .chain(file.expires_on())
 }

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use super::timeline::ANCESTORS_MAX;
 use crate::error_kind::ErrorKind;
 use crate::ids::Jurisdiction;
+use crate::policy::TranslationNote;
 
 /// One error of a pack within a set.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -13,6 +15,10 @@ pub struct PackSetError {
     pub pack: String,
     /// The pack's version.
     pub version: u32,
+    /// The line of the key at fault, from 1.
+    pub line: usize,
+    /// The column of its value, from 1.
+    pub column: usize,
     /// The kind of error.
     pub fault: PackSetErrorKind,
 }
@@ -21,88 +27,100 @@ pub struct PackSetError {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum PackSetErrorKind {
     /// Two files have the same pack and version.
-    #[error("the version is taken by another file")]
+    #[error("the version is taken by another file: give this one a higher number")]
     SameVersion,
     /// The parent has no file.
-    #[error("inherits {parent}, which has no pack")]
+    #[error("inherits {parent}, which has no sound pack: add that pack, or mend `inherits`")]
     MissingParent {
         /// The parent named.
         parent: String,
     },
     /// The parents form a cycle.
-    #[error("inherits itself by way of {by}")]
+    #[error("inherits itself by way of {by}: make one of them a root")]
     Cycle {
         /// A member of the cycle.
         by: String,
     },
-    /// The pack sets a value that no ancestor delegates.
-    #[error("sets `{name}`, which no ancestor delegates")]
-    NotDelegated {
-        /// The field.
-        name: String,
+    /// The pack has too many ancestors.
+    #[error(
+        "has over {ANCESTORS_MAX} ancestors, or they form a ring: inherit from a pack nearer to the root"
+    )]
+    TooDeep,
+    /// Two packs claim one code on the same day.
+    #[error("the code {code} is claimed by {packs}: remove it from one of them")]
+    CodeTaken {
+        /// The code.
+        code: String,
+        /// Both packs.
+        packs: String,
     },
-    /// The pack delegates a field that an ancestor delegates already.
-    #[error("delegates `{name}`, which {ancestor} delegates already")]
-    DelegatedTwice {
-        /// The field.
-        name: String,
-        /// The ancestor.
+    /// A child pack sets the age of consent without leave.
+    #[error(
+        "{child} sets consent_age, but no ancestor gives `lowest`: add it there, or remove consent_age"
+    )]
+    ConsentAgeFixed {
+        /// The pack that sets the age.
+        child: String,
+    },
+    /// The age of consent is outside the bounds of an ancestor.
+    #[error(
+        "{child} sets consent_age to {years}, but {ancestor} allows {lowest} to {highest}: change one of them"
+    )]
+    ConsentAgeOutOfBounds {
+        /// The pack that sets the age.
+        child: String,
+        /// The age that it sets.
+        years: u8,
+        /// The pack that gives the bounds.
         ancestor: String,
+        /// The lowest allowed age.
+        lowest: u8,
+        /// The highest allowed age.
+        highest: u8,
     },
-    /// A set value is outside the bounds.
-    #[error("sets `{name}` to {value}, outside the bounds {min} to {max} of {ancestor}")]
-    OutOfBounds {
-        /// The field.
-        name: String,
-        /// The value.
-        value: u8,
-        /// The smallest allowed value.
-        min: u8,
-        /// The largest allowed value.
-        max: u8,
-        /// The ancestor that delegates the field.
-        ancestor: String,
+    /// A rule uses the age of consent, and no pack names it.
+    #[error(
+        "a rule of {child} uses consent_age, which no pack names: set it in the root, or write a number"
+    )]
+    ConsentAgeMissing {
+        /// The pack with the rule.
+        child: String,
     },
-    /// With the values of delegated fields, two rules start at the same age for one service.
-    #[error("rules `{one}` and `{other}` start at the same age for the same service")]
-    SameStartAge {
-        /// The id of one rule.
-        one: String,
-        /// The id of the other rule.
-        other: String,
-    },
-    /// A rule starts at the value of a delegated field that has none.
-    #[error("rule `{rule}` starts at `{name}`, which no ancestor delegates")]
-    MissingValue {
-        /// The id of the rule.
-        rule: String,
-        /// The field.
-        name: String,
-    },
-    /// With its parents, the pack grants younger users more than older ones.
-    #[error("with its parents, {service} at {age} is laxer than a year later")]
-    NotMonotone {
-        /// The kind of service.
-        service: String,
-        /// The younger age.
-        age: u8,
-    },
-    /// With its parents, the pack requires a copy in a domain where it forbids storage.
-    #[error("with its parents, primary_copy ({copies}) is not inside store_in ({allowed})")]
-    CopyForbidden {
-        /// The domains that must hold a copy.
-        copies: String,
-        /// The domains where copies may be stored.
-        allowed: String,
+    /// The residency of a pack of schema 1 does not fit the domain.
+    #[error(
+        "with its parents, primary_copy or store_in does not fit the domain {domain}: name that domain there"
+    )]
+    ForeignResidency {
+        /// The pack's domain.
+        domain: String,
     },
     /// No slate can reach all minimum shares of local items.
-    #[error("shares of local items that exclude each other sum to {sum}, together with {other}")]
+    #[error(
+        "shares of local items that exclude each other sum to {sum} in {packs}: lower a local_share"
+    )]
     InfeasibleQuotas {
         /// The sum of the shares.
         sum: String,
-        /// The other pack, or the parents.
-        other: String,
+        /// The packs with the shares.
+        packs: String,
     },
+}
+
+impl PackSetErrorKind {
+    /// Returns the keys of a file at which the error is shown. The first one that the file has counts.
+    pub(super) fn keys(&self) -> &'static [&'static str] {
+        match self {
+            Self::SameVersion => &["version"],
+            Self::MissingParent { .. } | Self::Cycle { .. } | Self::TooDeep => &["inherits"],
+            Self::CodeTaken { .. } => &["codes", "pack"],
+            Self::ConsentAgeFixed { .. } | Self::ConsentAgeOutOfBounds { .. } => {
+                &["consent_age", "set", "delegated"]
+            }
+            Self::ConsentAgeMissing { .. } => &["below", "age_rules"],
+            Self::ForeignResidency { .. } => &["residency", "domain"],
+            Self::InfeasibleQuotas { .. } => &["local_share", "ranking"],
+        }
+    }
 }
 
 /// All errors of a set of packs.
@@ -157,30 +175,17 @@ pub enum WarningKind {
         /// The first day on which the pack counts as STRICT.
         expires: String,
     },
-    /// The pack allows domains for which it names no transfer mechanism.
-    #[error("names no transfer mechanism for: {domains}")]
-    NoMechanism {
-        /// The domains.
-        domains: String,
-    },
-    /// A transfer mechanism has ended. Its domains are removed from `store_in` and `process_in`.
-    #[error("the {mechanism} for {domains} ended on {ended}")]
-    MechanismEnded {
-        /// The mechanism.
-        mechanism: String,
+    /// A transfer has ended.
+    #[error("the transfer to {domains} ended on {ended}")]
+    TransferEnded {
         /// The domains that it covered.
         domains: String,
-        /// The last day on which it was valid.
+        /// Its last day.
         ended: String,
     },
-    /// No retention of decision logs satisfies both this and another pack.
-    #[error("with {other}, no decision_log_days satisfy both; {days} days will be used")]
-    LogRetentionConflict {
-        /// The other pack.
-        other: Jurisdiction,
-        /// The days that will be used.
-        days: u32,
-    },
+    /// The translation of a line of schema 1 is stricter than the line.
+    #[error("is stricter than in schema 1: {}", .0.text)]
+    StricterTranslation(TranslationNote),
 }
 
 impl fmt::Display for PackWarning {

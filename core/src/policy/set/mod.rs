@@ -2,16 +2,19 @@
 
 mod applicable;
 mod compare;
+mod compare_rules;
 mod compile;
 mod error;
-mod resolve;
+mod faults;
 mod resolved;
+mod suspension;
 mod timeline;
 mod warnings;
 
-pub use applicable::{ApplicableLaw, JurisdictionRules, PackResolution};
-pub use compare::diff_packs;
+pub use applicable::{ApplicableLaw, JurisdictionRules};
+pub use compare::{PlaceChange, compare_sets, diff_packs, diff_sets};
+pub use compare_rules::FieldChange;
 pub use compile::{PackSet, PackSource};
 pub use error::{PackSetError, PackSetErrorKind, PackSetErrors, PackWarning, WarningKind};
-pub use resolved::{PackRef, ResolvedPack};
-pub use timeline::StrictReason;
+pub use resolved::{PackRef, PackResolution, ResolvedPack, StrictReason};
+pub use suspension::{Suspension, SuspensionScope, SuspensionTarget};

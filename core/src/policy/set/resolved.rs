@@ -1,14 +1,12 @@
-//! A resolved pack: a pack merged with its ancestors, valid for a range of days on which nothing changes.
+//! A pack together with its ancestors.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use jiff::civil::Date;
+
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::domains::DomainSet;
-use crate::policy::effective::EffectivePolicy;
-use crate::policy::file::{PackFile, PackHash, STRICT_ID};
-use crate::policy::terms::ConnectingFactor;
+use crate::policy::{DomainSet, EffectivePolicy, PackFile, PackHash, STRICT_ID};
 
 /// A reference to a pack that took part in a decision.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +20,10 @@ pub struct PackRef {
 }
 
 impl PackRef {
+    pub(crate) fn from_file(file: &PackFile) -> Self {
+        Self { pack: file.pack().as_str().into(), version: file.version(), hash: file.hash }
+    }
+
     /// Returns the reference to STRICT, the built-in strictest policy.
     #[must_use]
     pub fn strict() -> Self {
@@ -35,25 +37,97 @@ impl fmt::Display for PackRef {
     }
 }
 
-/// A pack merged with its ancestors.
-#[derive(Debug, Clone, PartialEq)]
+/// The reason why a place counts as STRICT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum StrictReason {
+    /// Neither the code nor a prefix of it has a pack on the day.
+    #[error("no pack on this day")]
+    Unknown,
+    /// No version of an ancestor counts on the day.
+    #[error("a parent is not in force yet")]
+    NotInForce,
+    /// The pack or an ancestor is more than 90 days past its review.
+    #[error("the review is overdue")]
+    Expired,
+    /// No version of the pack is sound.
+    #[error("no version is sound")]
+    Unreadable,
+    /// The roll-out moves users to another domain. Until it is done, nothing is read or stored.
+    #[error("the domain is changing")]
+    Moving,
+}
+
+/// The pack that a home or a location resolves to, or STRICT.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PackResolution {
+    /// The place has a usable pack.
+    Pack(Arc<ResolvedPack>),
+    /// The place counts as STRICT.
+    Strict(StrictReason),
+}
+
+impl PackResolution {
+    /// Returns whether the place counts as STRICT.
+    #[must_use]
+    pub fn is_strict(&self) -> bool {
+        matches!(self, Self::Strict(_))
+    }
+
+    /// Returns the pack, or `None` for STRICT.
+    #[must_use]
+    pub fn as_pack(&self) -> Option<&Arc<ResolvedPack>> {
+        match self {
+            Self::Pack(pack) => Some(pack),
+            Self::Strict(_) => None,
+        }
+    }
+
+    /// Returns the files of the pack and its ancestors. STRICT has none.
+    #[must_use]
+    pub fn files(&self) -> &[Arc<PackFile>] {
+        self.as_pack().map_or(&[], |pack| &pack.chain)
+    }
+
+    pub(super) fn from_chain(chain: Vec<Arc<PackFile>>) -> Self {
+        match chain.first() {
+            Some(file) => Self::Pack(Arc::new(ResolvedPack { pack: file.pack().clone(), chain })),
+            None => Self::Strict(StrictReason::Unknown),
+        }
+    }
+
+    pub(super) fn domain(&self) -> Option<&DomainId> {
+        self.as_pack()?.domain()
+    }
+
+    pub(super) fn to_policy(&self) -> EffectivePolicy {
+        self.as_pack()
+            .map_or_else(EffectivePolicy::strict, |pack| EffectivePolicy::from_chain(&pack.chain))
+    }
+
+    /// Returns the domains where data may be read and stored on a day.
+    pub(super) fn reach_on(&self, day: Date) -> DomainSet {
+        let limiting = self
+            .files()
+            .iter()
+            .filter(|file| file.parent().is_none() || !file.transfers().is_empty());
+        let reaches = limiting.map(|file| {
+            let valid = file
+                .transfers()
+                .iter()
+                .filter(|transfer| transfer.until.is_none_or(|last| day <= last));
+            valid.fold(DomainSet::none(), |reach, transfer| reach.union(&transfer.to))
+        });
+        let abroad =
+            reaches.reduce(|one, other| one.intersection(&other)).unwrap_or(DomainSet::none());
+        abroad.union(&self.domain().into_iter().cloned().collect())
+    }
+}
+
+/// A pack with its ancestors.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedPack {
-    /// The files of the pack and its ancestors, from the pack itself upwards.
-    pub(crate) inheritance_chain: Vec<Arc<PackFile>>,
-    /// References to the same packs, in the same order.
-    pub(crate) pack_refs: Vec<PackRef>,
-    /// The values of delegated fields, in years.
-    pub(crate) delegated_values: BTreeMap<Box<str>, u8>,
-    /// The pack's own domain, or that of the nearest ancestor that has one.
-    pub(crate) domain: Option<DomainId>,
-    /// The meet of the pack and its ancestors.
-    pub(crate) policy: Arc<EffectivePolicy>,
-    /// The parent, merged with its own ancestors.
-    pub(crate) parent: Option<Arc<ResolvedPack>>,
-    /// The pack's id.
-    pub(crate) pack: Jurisdiction,
-    /// The connecting factors by which the pack applies.
-    pub(crate) connecting_factors: crate::policy::file::ConnectingFactorSet,
+    pack: Jurisdiction,
+    chain: Vec<Arc<PackFile>>,
 }
 
 impl ResolvedPack {
@@ -66,48 +140,17 @@ impl ResolvedPack {
     /// Returns the files of the pack and its ancestors, from the pack itself upwards.
     #[must_use]
     pub fn inheritance_chain(&self) -> &[Arc<PackFile>] {
-        &self.inheritance_chain
-    }
-
-    /// Returns the values of delegated fields, in years.
-    #[must_use]
-    pub fn delegated_values(&self) -> &BTreeMap<Box<str>, u8> {
-        &self.delegated_values
+        &self.chain
     }
 
     /// Returns the domain that stores linked data of the pack's residents.
     #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
-        self.domain.as_ref()
-    }
-
-    /// Returns the meet of the pack and its ancestors.
-    #[must_use]
-    pub fn policy(&self) -> &EffectivePolicy {
-        &self.policy
-    }
-
-    /// Returns the pack itself if it applies by `factor`, or else the nearest ancestor that does.
-    pub(crate) fn find_applicable_pack(
-        self: &Arc<Self>,
-        factor: ConnectingFactor,
-    ) -> Option<&Arc<Self>> {
-        std::iter::successors(Some(self), |pack| pack.parent.as_ref())
-            .find(|pack| pack.connecting_factors.contains(factor))
+        self.chain.iter().find_map(|file| file.domain())
     }
 
     /// Returns whether `other` is this pack or one of its ancestors.
-    pub(crate) fn descends_from(&self, other: &Self) -> bool {
-        self.inheritance_chain.iter().any(|file| file.pack == other.pack)
-    }
-
-    /// Returns the domains of `store_in` and `process_in` that no transfer mechanism covers.
-    pub(crate) fn missing_transfer_mechanisms(&self) -> DomainSet {
-        let fields = self.policy.fields();
-        let allowed = fields.store_in.union(&fields.process_in);
-        let own: DomainSet = self.domain.iter().cloned().collect();
-        let covered = (self.inheritance_chain.iter().flat_map(|file| &file.transfer_mechanisms))
-            .fold(own, |covered, transfer| covered.union(&transfer.domains));
-        allowed.intersection(&covered.complement())
+    pub(super) fn descends_from(&self, other: &Self) -> bool {
+        self.chain.iter().any(|file| *file.pack() == other.pack)
     }
 }

@@ -1,325 +1,221 @@
-//! Property tests of the meet and of decisions. The random packs are written as files and parsed, like real ones.
+//! Properties of the meet and of decisions, on seeded random packs. They are written as files, like real ones.
 
-use std::sync::LazyLock;
-
-use proptest::collection::{btree_set, vec};
-use proptest::option;
-use proptest::prelude::*;
-use proptest::sample::{select, subsequence};
+use jiff::civil::{Date, date};
 
 use super::*;
-use crate::policy::age_matrix::AgeRuleCell;
+use crate::rng::SplitMix64;
 
-const DOMAINS: [&str; 4] = ["aa", "bb", "cc", "dd"];
+const TODAY: Date = date(2026, 11, 22);
+const SOURCE: &str = "cite = 'law'\nstatus = 'firm'\n";
 
-fn cell() -> impl Strategy<Value = AgeRuleCell> {
-    let events = || select(EventClass::ALL.to_vec());
-    (select(ProcessingBasis::ALL.to_vec()), 0..128_u32, 0..128_u32, events(), events()).prop_map(
-        |(basis, without, with, a, b)| AgeRuleCell {
-            basis,
-            signals_without_basis: SignalSet::from_bits(without & with),
-            signals_with_basis: SignalSet::from_bits(with),
-            events_without_basis: a.min(b),
-            events_with_basis: b,
-        },
-    )
-}
+struct CaseGenerator(SplitMix64);
 
-fn list<T: ClosedEnum>(set: EnumSet<T>) -> String {
-    let quoted: Vec<_> = set.iter().map(|w| format!("\"{}\"", w.as_str())).collect();
-    format!("[{}]", quoted.join(", "))
-}
+impl CaseGenerator {
+    fn pick<T: Copy>(&mut self, values: &[T]) -> T {
+        values[self.0.next_index(values.len())]
+    }
 
-fn rule(id: &str, from: u8, svc: &str, cell: &AgeRuleCell) -> String {
-    format!(
-        "[[age_rules]]\nid = \"{id}\"\nfrom = {from}\n{svc}basis = \"{}\"\nwithout = {}\nwith = {}\nevents_without = \"{}\"\nevents_with = \"{}\"\n[[legal_basis]]\nrule = \"{id}\"\ncite = \"law\"\nstatus = \"firm\"\n",
-        cell.basis,
-        list(cell.signals_without_basis),
-        list(cell.signals_with_basis),
-        cell.events_without_basis,
-        cell.events_with_basis
-    )
-}
-
-/// Generates age rules that are never laxer for younger users. Each cell is the meet with the next older one.
-fn age_rules() -> impl Strategy<Value = String> {
-    (vec(cell(), 4), btree_set(1..18_u8, 2), cell()).prop_map(|(cells, years, social)| {
-        let froms: Vec<u8> = std::iter::once(0).chain(years).chain([18]).collect();
-        let mut older = cells[0];
+    fn draw_entries(&mut self) -> String {
         let mut text = String::new();
-        for (i, from) in froms.iter().enumerate().rev() {
-            older = older.meet(&cells[i]);
-            text += &rule(&format!("r{i}"), *from, "", &older);
+        for _ in 0..self.0.next_below(4) {
+            let cap = self.pick(AlgorithmVariant::ALL);
+            let lines = [
+                self.pick(&["", "service = ['social']", "service = ['vod', 'general']"]),
+                if cap == AlgorithmVariant::Silent {
+                    "purpose = ['notification']"
+                } else {
+                    self.pick(&["", "purpose = ['feed']"])
+                },
+                self.pick(&[
+                    "",
+                    "below = 13",
+                    "below = 'consent_age'",
+                    "below = 18\nproof_needed = 'estimated'",
+                ]),
+                self.pick(&["", "", "hours = [22, 6]", "hours = [3, 15]"]),
+                self.pick(&[
+                    "",
+                    "basis = 'opt_out'",
+                    "basis = 'opt_in'",
+                    "basis = 'parental_opt_in'",
+                ]),
+                self.pick(&[
+                    "",
+                    "",
+                    "diversity_floor = 0.3",
+                    "local_share = { AA = 0.2 }",
+                    "duties = ['d']",
+                ]),
+                self.pick(&["without", "at_most"]),
+            ];
+            text += &format!("[[rules]]\n{} = '{cap}'\n{SOURCE}", lines.join("\n"));
         }
-        // This rule for one kind of service is at least as strict as the rule for the youngest users.
-        text + &rule("social", 0, "svc = [\"social\"]\n", &older.meet(&social))
-    })
-}
+        let to = self.pick(&[
+            "'all'",
+            "[]",
+            "['bb']",
+            "{ all_except = ['aa'] }",
+            "'all'\nuntil = 2026-11-21",
+        ]);
+        let limit =
+            self.pick(&["k_min = 50", "k_min = 5", "events_days = 9", "dp_epsilon_max = 2"]);
+        text + &format!("[[transfers]]\nto = {to}\n{SOURCE}[[limits]]\n{limit}\n{SOURCE}")
+    }
 
-fn domains() -> impl Strategy<Value = String> {
-    let quoted = |list: Vec<&str>| format!("{list:?}");
-    prop_oneof![
-        Just("\"all\"".to_owned()),
-        subsequence(DOMAINS.to_vec(), 0..4).prop_map(quoted),
-        subsequence(DOMAINS.to_vec(), 0..3)
-            .prop_map(move |list| format!("{{ all_except = {} }}", quoted(list))),
-    ]
-}
-
-fn line<T: ToString>(name: &'static str) -> impl Fn(Option<T>) -> String {
-    move |value| value.map_or(String::new(), |v| format!("{name} = {}\n", v.to_string()))
-}
-
-fn top_level() -> impl Strategy<Value = String> {
-    let obligations = 0..(1_u32 << 12);
-    (select(vec!["minor", "adult"]), select(vec!["minor", "adult"]), obligations).prop_map(
-        |(default, social, obligations)| {
+    fn draw_files(&mut self, version: u32, from: &str) -> [PackFile; 3] {
+        let root = |domain| {
             format!(
-                "unknown_age = {{ default = \"{default}\", social = \"{social}\" }}\ntransparency = {}\n",
-                list::<Transparency>(EnumSet::from_bits(obligations))
+                "domain = '{domain}'\n[consent_age]\nyears = 15\n{SOURCE}[[rules]]\nbasis = 'free'\nwithout = 'explicit_only'\nat_most = 'all'\n{SOURCE}"
             )
-        },
-    )
-}
+        };
+        [("AA", root("aa")), ("BB", root("bb")), ("AA-1", "inherits = 'AA'\n".to_owned())].map(|(id, rest)| {
+            let head = format!("schema = 2\npack = '{id}'\nversion = {version}\ntitle = 't'\neffective_from = {from}\n");
+            PackFile::parse(&(head + &rest + &self.draw_entries())).unwrap()
+        })
+    }
 
-fn sections() -> impl Strategy<Value = String> {
-    let residency = (domains(), domains()).prop_map(|(store, process)| {
-        format!("[residency]\nstore_in = {store}\nprocess_in = {process}\n")
-    });
-    let conduct = (select(SensitiveBasis::ALL.to_vec()), 0..128_u32, 0..128_u32).prop_map(
-        |(basis, gpc, toggle)| {
-            format!(
-                "[sensitive]\nbasis = \"{basis}\"\n[signals]\ngpc = {}\ntoggle_off = {}\n",
-                list::<Signal>(EnumSet::from_bits(gpc)),
-                list::<Signal>(EnumSet::from_bits(toggle))
-            )
-        },
-    );
-    let ranking = (option::of(1..2000_u32), option::of(0..10_u8), option::of(1..5_u8)).prop_map(
-        |(k, floor, share)| {
-            let floor = floor.map(|tenths| f64::from(tenths) / 10.0);
-            let share = share.map(|tenths| format!("{{ AA = 0.{tenths} }}"));
-            format!(
-                "[ranking]\n{}{}{}",
-                line("k_min")(k),
-                line("diversity_floor")(floor),
-                line("local_share")(share)
-            )
-        },
-    );
-    let kept =
-        (option::of(1..99_u32), option::of((0..300_u32, 0..300_u32))).prop_map(|(days, log)| {
-            let log = log.map(|(min, more)| format!("[{min}, {}]", min + more));
-            format!(
-                "[rights]\n{}[retention]\n{}",
-                line("erasure_days")(days),
-                line("decision_log_days")(log)
-            )
-        });
-    (residency, conduct, ranking, kept).prop_map(|(a, b, c, d)| [a, b, c, d].concat())
-}
-
-fn pack_text(id: &'static str, domain: &'static str) -> impl Strategy<Value = String> {
-    (top_level(), age_rules(), sections()).prop_map(move |(top, rules, sections)| {
-        format!(
-            "schema = 1\npack = \"{id}\"\nversion = 1\ntitle = \"t\"\ndomain = \"{domain}\"\napplies = [\"resident\", \"present\"]\neffective_from = 2020-01-01\n{top}{rules}{sections}"
-        )
-    })
-}
-
-fn three() -> impl Strategy<Value = PackSet> {
-    (pack_text("AA", "aa"), pack_text("BB", "bb"), pack_text("AA-1", "aa")).prop_map(|(a, b, c)| {
-        let child = c.replace("applies", "inherits = \"AA\"\napplies");
-        let files = [a, b, child]
-            .map(|text| PackFile::parse(&text).unwrap_or_else(|errors| panic!("{errors}\n{text}")));
-        PackSet::compile(files).unwrap()
-    })
-}
-
-fn policy(packs: &PackSet, id: &str) -> EffectivePolicy {
-    let id = id.parse().unwrap();
-    (*packs.resolve_law(&id, &id, "2026-11-22".parse().unwrap()).policy).clone()
-}
-
-fn asking() -> impl Strategy<Value = RequestFacts> {
-    (
-        select(Service::ALL.to_vec()),
-        select(AgeBand::ALL.to_vec()),
-        select(Consent::ALL.to_vec()),
-        select(PersonalizationToggle::ALL.to_vec()),
-        select(vec![GlobalPrivacyControl::Absent, GlobalPrivacyControl::Sent]),
-        select(SensitiveConsent::ALL.to_vec()),
-        select(vec![HomeStatus::Reachable, HomeStatus::Unreachable]),
-    )
-        .prop_map(
-            |(service, age_band, consent, toggle, gpc, sensitive_consent, home_status)| {
-                RequestFacts {
-                    service,
-                    age_band,
-                    consent,
-                    toggle,
-                    gpc,
-                    sensitive_consent,
-                    home_status,
-                }
+    fn draw_inputs(&mut self, places: &[&str]) -> Vec<DecisionInput> {
+        let mut draw = || DecisionInput {
+            date: TODAY,
+            home: self.pick(places).parse().unwrap(),
+            location: self.pick(places).parse().unwrap(),
+            facts: RequestFacts {
+                service: self.pick(Service::ALL),
+                purpose: self.pick(ListPurpose::ALL),
+                local_hour: self.pick(&Vec::from_iter(LocalHour::all())),
+                age_band: std::cmp::max(self.pick(AgeBand::ALL), self.pick(AgeBand::ALL)),
+                age_assurance: self.pick(AgeAssurance::ALL),
+                consent: self.pick(Consent::ALL),
+                toggle: self.pick(PersonalizationToggle::ALL),
+                gpc: self.pick(&[GlobalPrivacyControl::Absent, GlobalPrivacyControl::Sent]),
+                sensitive_consent: self.pick(SensitiveConsent::ALL),
+                home_status: self.pick(&[HomeStatus::Reachable, HomeStatus::Unreachable]),
             },
-        )
-}
-
-fn case() -> impl Strategy<Value = DecisionInput> {
-    let place = || select(vec!["AA", "AA-1", "BB", "AA-2", "ZZ"]);
-    (place(), place(), asking()).prop_map(|(home, location, facts)| DecisionInput {
-        date: "2026-11-22".parse().unwrap(),
-        home: home.parse().unwrap(),
-        location: location.parse().unwrap(),
-        facts,
-    })
-}
-
-static DEFAULTS: LazyLock<PackSet> = LazyLock::new(default_packs);
-
-fn default_case() -> impl Strategy<Value = DecisionInput> {
-    let ids: Vec<String> = (DEFAULTS.packs().map(|p| p.pack().to_string()))
-        .chain(["US-TX".to_owned(), "EU-ES".to_owned(), "unknown".to_owned()])
-        .collect();
-    let days = vec!["2024-02-16", "2026-04-22", "2026-11-22", "2027-01-01", "2027-06-01"];
-    (select(ids.clone()), select(ids), select(days), asking()).prop_map(
-        |(home, location, date, facts)| DecisionInput {
-            date: date.parse().unwrap(),
-            home: home.parse().unwrap(),
-            location: location.parse().unwrap(),
-            facts,
-        },
-    )
-}
-
-/// Checks that one decision allows no more than another: signals, variant, third-party data and events.
-fn no_more(less: &Decision, more: &Decision) -> Result<(), TestCaseError> {
-    prop_assert!(
-        less.granted_signals.is_subset(more.granted_signals),
-        "{} / {}",
-        less.granted_signals,
-        more.granted_signals
-    );
-    prop_assert!(less.variant >= more.variant);
-    prop_assert!(!less.can_use_third_party_data() || more.can_use_third_party_data());
-    let rank = |d: &Decision| match d.event_placement {
-        EventPlacement::None => 0,
-        EventPlacement::Aggregate => 1,
-        EventPlacement::Linked(_) | EventPlacement::Buffer(_) => 2,
-    };
-    // A linked event that no domain may store is dropped, while a counted event still feeds counters.
-    let barred = more.reasons.contains(ReasonCode::StoreBarred);
-    prop_assert!(rank(less) <= rank(more) || barred);
-    Ok(())
-}
-
-fn never_enlarged(packs: &PackSet, inputs: &DecisionInput) -> Result<(), TestCaseError> {
-    let full = decide(packs, inputs);
-    let with = |change: fn(&mut RequestFacts)| {
-        let mut changed = inputs.clone();
-        change(&mut changed.facts);
-        decide(packs, &changed)
-    };
-    no_more(&with(|a| a.toggle = PersonalizationToggle::Off), &full)?;
-    no_more(&with(|a| a.gpc = GlobalPrivacyControl::Sent), &full)?;
-    no_more(&with(|a| a.consent = Consent::Withdrawn), &full)?;
-    no_more(&with(|a| a.consent = Consent::Refused), &full)?;
-    no_more(&with(|a| a.sensitive_consent = SensitiveConsent::No), &full)?;
-    let unreachable = with(|a| a.home_status = HomeStatus::Unreachable);
-    prop_assert!(unreachable.granted_signals.is_subset(full.granted_signals));
-    for younger in AgeBand::ALL {
-        if younger.lower_bound() < Some(full.trace.age) && younger.lower_bound().is_some() {
-            let mut changed = inputs.clone();
-            changed.facts.age_band = *younger;
-            no_more(&decide(packs, &changed), &full)?;
-        }
+        };
+        (0..40).map(|_| draw()).collect()
     }
-    Ok(())
 }
 
-const BASES: [ReasonCode; 10] = [
-    ReasonCode::BasisFree,
-    ReasonCode::BasisOptOut,
-    ReasonCode::BasisConsent,
-    ReasonCode::BasisParental,
-    ReasonCode::ProfileForbidden,
-    ReasonCode::PersonalizationOff,
-    ReasonCode::ConsentWithdrawn,
-    ReasonCode::ConsentRefused,
-    ReasonCode::ParentalRequired,
-    ReasonCode::ConsentMissing,
-];
+fn for_each_seed(mut test: impl FnMut(&mut CaseGenerator, PackSet, Vec<DecisionInput>)) {
+    for seed in 0..200 {
+        println!("seed {seed}");
+        let mut generator = CaseGenerator(SplitMix64::new(seed));
+        let packs = PackSet::compile(generator.draw_files(1, "2020-01-01")).unwrap();
+        let inputs = generator.draw_inputs(&["AA", "AA-1", "AA-1", "BB", "BB", "AA-2", "ZZ"]);
+        test(&mut generator, packs, inputs);
+    }
+}
 
-fn well_formed(packs: &PackSet, inputs: &DecisionInput) -> Result<(), TestCaseError> {
-    let decision = decide(packs, inputs);
-    let bases: ReasonCodeSet = BASES.into_iter().collect();
-    prop_assert_eq!(decision.reasons.intersection(bases).len(), 1, "{}", decision.reasons);
-    prop_assert_eq!(
-        decision.variant,
-        AlgorithmVariant::from_granted_signals(decision.granted_signals)
+#[track_caller]
+fn assert_no_more(less: &Decision, more: &Decision) {
+    assert!(less.granted_signals.is_subset(more.granted_signals) && less.variant >= more.variant);
+    assert!(less.trace.storable_signals.is_subset(more.trace.storable_signals));
+    assert!(less.profile_read >= more.profile_read && less.k_min() >= more.k_min());
+    assert!(
+        less.diversity_floor() >= more.diversity_floor()
+            && less.duties().is_superset(&more.duties())
     );
-    prop_assert!(decision.variant.reads_profile() || decision.profile_read == ProfileRead::Nowhere);
-    prop_assert_eq!(&decision, &decide(packs, inputs), "the same inputs, the same decision");
-    let most = upper_bound(packs, inputs);
-    prop_assert!(decision.granted_signals.is_subset(most.granted_signals), "the ceiling is above");
-    prop_assert!(decision.variant >= most.variant);
-    Ok(())
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+#[test]
+fn the_meet_is_a_meet() {
+    for_each_seed(|_, packs, inputs| {
+        let [a, b, child] = ["AA", "BB", "AA-1"]
+            .map(|id| id.parse().unwrap())
+            .map(|id| packs.resolve_law(&id, &id, TODAY).policy);
+        assert_eq!(a.meet(&b), b.meet(&a));
+        assert_eq!(a.meet(&b).meet(&child), a.meet(&b.meet(&child)));
+        assert_eq!((&a.meet(&a), &a.meet(&EffectivePolicy::default())), (&*a, &*a));
+        assert!(child.is_at_least_as_strict_as(&a));
+        for input in inputs {
+            let [met, strict] = [a.meet(&EffectivePolicy::strict()), EffectivePolicy::strict()]
+                .map(|policy| policy.combine_terms(&input.facts));
+            assert_eq!((met.at_most, met.without), (strict.at_most, strict.without));
+        }
+    });
+}
 
-    #[test]
-    fn the_meet_is_a_meet(packs in three()) {
-        let (a, b, c) = (policy(&packs, "AA"), policy(&packs, "BB"), policy(&packs, "AA-1"));
-        prop_assert_eq!(a.meet(&b), b.meet(&a));
-        prop_assert_eq!(a.meet(&b).meet(&c), a.meet(&b.meet(&c)));
-        prop_assert_eq!(a.meet(&a), a.clone());
-        prop_assert_eq!(a.meet(&EffectivePolicy::unrestricted()), a.clone());
-        prop_assert_eq!(a.meet(&EffectivePolicy::strict()), EffectivePolicy::strict());
-        prop_assert!(a.meet(&b).is_at_least_as_strict_as(&a) && a.meet(&b).is_at_least_as_strict_as(&b));
-        prop_assert!(EffectivePolicy::strict().is_at_least_as_strict_as(&a) && a.is_at_least_as_strict_as(&EffectivePolicy::unrestricted()));
-        prop_assert!(c.is_at_least_as_strict_as(&a), "a child only tightens its parent");
-        prop_assert_eq!(classify_policy_change(&a, &a.meet(&b)) == StrictnessChange::Same, a.is_at_least_as_strict_as(&b));
-        for service in Service::ALL {
-            for age in 0..=ADULT_AGE {
-                let cell = a.meet(&b).fields().age_matrix.cell_at(*service, age);
-                prop_assert!(cell.signals_without_basis.is_subset(cell.signals_with_basis), "without stays inside with");
+fn check_decision(packs: &PackSet, input: &DecisionInput) {
+    let law = packs.resolve_law(&input.home, &input.location, input.date);
+    let (facts, full) = (input.facts, decide(packs, input));
+    let is_about_basis = |code: &ReasonCode| {
+        ["BASIS", "CONSENT", "PARENTAL"].iter().any(|start| code.as_str().starts_with(start))
+    };
+    assert_eq!(full.reasons.iter().filter(is_about_basis).count(), 1);
+    assert_eq!(full.variant.reads_profile(), full.profile_read != ProfileRead::Nowhere);
+    assert!(facts.purpose != ListPurpose::Feed || full.variant != AlgorithmVariant::Silent);
+    assert_no_more(&full, &decide_with(&law, &facts.most_permissive()));
+    let mut stricter = vec![
+        RequestFacts { toggle: PersonalizationToggle::Off, ..facts },
+        RequestFacts { gpc: GlobalPrivacyControl::Sent, ..facts },
+        RequestFacts { consent: Consent::Refused, ..facts },
+        RequestFacts { consent: Consent::Withdrawn, ..facts },
+        RequestFacts { sensitive_consent: SensitiveConsent::No, ..facts },
+        RequestFacts { home_status: HomeStatus::Unreachable, ..facts },
+        RequestFacts { local_hour: LocalHour::UNKNOWN, ..facts },
+    ];
+    stricter.extend(
+        AgeAssurance::ALL
+            .iter()
+            .map(|lower| RequestFacts { age_assurance: facts.age_assurance.min(*lower), ..facts }),
+    );
+    let younger = AgeBand::ALL.iter().filter(|band| {
+        facts.age_band == AgeBand::Adult
+            || **band < facts.age_band && facts.age_band != AgeBand::Unknown
+    });
+    stricter.extend(younger.map(|band| RequestFacts { age_band: *band, ..facts }));
+    stricter.iter().for_each(|facts| assert_no_more(&decide_with(&law, facts), &full));
+}
+
+#[test]
+fn no_objection_and_no_doubt_adds_a_signal() {
+    let defaults = default_packs();
+    let places: Vec<_> = defaults.packs().map(|file| file.pack().as_str()).collect();
+    for_each_seed(|generator, packs, inputs| {
+        inputs.iter().for_each(|input| check_decision(&packs, input));
+        generator.draw_inputs(&places).iter().for_each(|input| check_decision(&defaults, input));
+    });
+}
+
+#[test]
+fn old_and_new_hold_together_on_the_day_before_and_in_a_roll_out() {
+    for_each_seed(|generator, old, inputs| {
+        let next = generator.draw_files(2, "2026-11-23");
+        let files: Vec<_> = old.packs().chain(&next).cloned().collect();
+        let [both, reversed] = [files.clone(), files.into_iter().rev().collect()]
+            .map(|files| PackSet::compile(files).unwrap());
+        let new = PackSet::compile(next).unwrap();
+        for today in inputs {
+            let [yesterday, tomorrow] = [date(2026, 11, 21), date(2026, 11, 23)]
+                .map(|date| DecisionInput { date, ..today.clone() });
+            assert_eq!(decide(&both, &yesterday), decide(&old, &yesterday));
+            assert_eq!(decide(&both, &tomorrow), decide(&new, &tomorrow));
+            let eve = decide(&both, &today);
+            assert_eq!(eve, decide(&reversed, &today), "the order of arrival does not count");
+            for (one, other) in [(&old, &new), (&new, &old)] {
+                assert_no_more(&eve, &decide(one, &tomorrow));
+                assert_eq!(
+                    outputs(&eve),
+                    outputs(&decide(&PackSet::for_rollout(one, other), &tomorrow))
+                );
             }
         }
-    }
+    });
+}
 
-    #[test]
-    fn any_two_packs_decide_well(packs in three(), inputs in vec(case(), 16)) {
-        for inputs in &inputs {
-            well_formed(&packs, inputs)?;
-            never_enlarged(&packs, inputs)?;
-        }
-    }
-
-    #[test]
-    fn the_default_packs_decide_well(inputs in vec(default_case(), 32)) {
-        for inputs in &inputs {
-            well_formed(&DEFAULTS, inputs)?;
-            never_enlarged(&DEFAULTS, inputs)?;
-        }
-    }
-
-    #[test]
-    fn a_roll_out_grants_no_more_than_either(old in three(), new in three(), inputs in vec(case(), 8)) {
-        let both = PackSet::for_rollout(&old, &new);
-        for inputs in &inputs {
-            let held = decide(&both, inputs);
-            for one in [&old, &new] {
-                let signals = decide(one, inputs).trace.after_sensitive;
-                prop_assert!(held.trace.after_sensitive.is_subset(signals));
+#[test]
+fn a_tightening_makes_no_answer_laxer() {
+    let mut tightenings = 0;
+    for_each_seed(|generator, old, inputs| {
+        for file in generator.draw_files(2, "2020-01-01") {
+            let new = PackSet::compile(old.packs().cloned().chain([file])).unwrap();
+            if compare_sets(&old, &new, TODAY) <= StrictnessChange::Tightening {
+                tightenings += 1;
+                inputs
+                    .iter()
+                    .for_each(|input| assert_no_more(&decide(&new, input), &decide(&old, input)));
             }
-            prop_assert_eq!(
-                held.granted_signals,
-                decide(&PackSet::for_rollout(&new, &old), inputs).granted_signals,
-                "whichever arrives first"
-            );
         }
-    }
+    });
+    assert!(tightenings > 20, "{tightenings}");
 }

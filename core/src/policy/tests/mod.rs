@@ -1,8 +1,9 @@
-mod ages;
+mod changes;
 mod files;
+mod first_schema;
 mod laws;
 mod sets;
-mod tricky;
+mod translation;
 mod worked;
 
 use std::path::Path;
@@ -11,8 +12,26 @@ use super::*;
 
 /// Reads the default packs from `deploy/policies`.
 fn default_files() -> Vec<PackFile> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/policies");
+    read_files("../deploy/policies")
+}
+
+/// Returns the default pack with this id, after some texts are replaced.
+fn edit_pack(id: &str, changes: &[(&str, &str)]) -> PackFile {
+    let path = format!("{}/../deploy/policies/{id}.toml", env!("CARGO_MANIFEST_DIR"));
+    PackFile::parse(&edit_text(&std::fs::read_to_string(path).unwrap(), changes)).unwrap()
+}
+
+fn edit_text(text: &str, changes: &[(&str, &str)]) -> String {
+    changes.iter().fold(text.to_owned(), |text, (from, to)| {
+        assert!(text.contains(from), "{from}");
+        text.replacen(from, to, 1)
+    })
+}
+
+fn read_files(dir: &str) -> Vec<PackFile> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(dir);
     let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).collect();
+    paths.retain(|path| path.extension().unwrap() == "toml");
     paths.sort();
     let read = |path: &std::path::PathBuf| {
         let text = std::fs::read_to_string(path).unwrap();
@@ -34,13 +53,13 @@ fn inputs(text: &str) -> DecisionInput {
         panic!("ten inputs: {text}");
     };
     let facts = RequestFacts {
-        service: service.parse().unwrap(),
         age_band: age.parse().unwrap(),
         consent: consent.parse().unwrap(),
         toggle: toggle.parse().unwrap(),
         gpc: if gpc == "1" { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
         sensitive_consent: sensitive.parse().unwrap(),
         home_status: if reachable == "1" { HomeStatus::Reachable } else { HomeStatus::Unreachable },
+        ..RequestFacts::anonymous(service.parse().unwrap())
     };
     let (home, location) = (home.parse().unwrap(), location.parse().unwrap());
     DecisionInput { date: date.parse().unwrap(), home, location, facts }
@@ -48,14 +67,7 @@ fn inputs(text: &str) -> DecisionInput {
 
 /// Formats a decision as `variant read event third-party reasons`, separated by spaces.
 fn outputs(decision: &Decision) -> String {
-    let third_party = if decision.can_use_third_party_data() { "yes" } else { "no" };
-    format!(
-        "{} {} {} {third_party} {}",
-        decision.variant,
-        decision.profile_read,
-        decision.event_placement,
-        decision.reasons.join(";")
-    )
+    decision_to_cells(decision).join(" ")
 }
 
 /// Compares the decision of one case with the expected line.

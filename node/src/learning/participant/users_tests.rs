@@ -249,7 +249,7 @@ fn who_is_erased_is_not_the_only_one_missing() {
 /// If a pack bounds what sums reveal about a user, the user is in no sum that reveals more.
 #[test]
 fn a_pack_bounds_what_sums_tell() {
-    let bounded = PACKS[0].replace("[ranking]", "[ranking]\ndp_epsilon_max = 4.0");
+    let bounded = PACKS[0].replace("[[limits]]", "[[limits]]\ndp_epsilon_max = 4.0");
     assert_ne!(bounded, PACKS[0], "the pack has a table for it");
     let read_packs = || {
         let texts = [&bounded, PACKS[1], PACKS[2], PACKS[3]];
@@ -264,7 +264,7 @@ fn a_pack_bounds_what_sums_tell() {
 /// A counter has no noise, so it reveals more about a user than any bound allows.
 #[test]
 fn a_pack_bounds_what_popularity_tells() {
-    let bounded = PACKS[0].replace("[ranking]", "[ranking]\ndp_epsilon_max = 4.0");
+    let bounded = PACKS[0].replace("[[limits]]", "[[limits]]\ndp_epsilon_max = 4.0");
     let counting = |text: &str| {
         let texts = [text, PACKS[1], PACKS[2], PACKS[3]];
         let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{AgeBand, Consent, GlobalPrivacyControl, decide_with};
+use bailiwick_core::policy::{AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with};
 use bailiwick_net::token::VerifiedToken;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::imports_server::Imports;
@@ -162,8 +162,12 @@ impl ImportService {
             &decision,
         )?;
         let mut report = ImportEventsResponse::default();
-        let (lines, events) =
-            drop_expired(user.events, law.policy.fields().events_days.0, now, &mut report);
+        let (lines, events) = drop_expired(
+            user.events,
+            law.policy.limits.get(LimitKind::EventsDays),
+            now,
+            &mut report,
+        );
         // An event without a time may be from before an erasure.
         let asked_at =
             if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
@@ -270,11 +274,10 @@ fn is_refusal(consent: Consent) -> bool {
 /// Reports the events that are older than the law keeps them, and returns the others. Instructions don't expire.
 fn drop_expired(
     events: Vec<(u32, CheckedEvent)>,
-    days_max: Option<u32>,
+    days: u32,
     now: UnixMillis,
     report: &mut ImportEventsResponse,
 ) -> (Vec<u32>, Vec<CheckedEvent>) {
-    let Some(days) = days_max else { return events.into_iter().unzip() };
     let oldest = now.plus_ms(-i64::from(days) * DAY_MS);
     let is_kept = |(_, event): &(u32, CheckedEvent)| {
         event.kind.is_instruction() || event.at.is_none_or(|at| at >= oldest)
