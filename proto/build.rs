@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost::Message as _;
 
-const PUBLIC: &str = "proto/bailiwick/v1/api.proto";
+const PUBLIC: [&str; 2] = ["proto/bailiwick/v1/api.proto", "proto/bailiwick/v1/law.proto"];
 const INTERNAL: [&str; 4] = [
     "proto/bailiwick/edge/v1/edge.proto",
     "proto/bailiwick/peer/v1/peer.proto",
@@ -15,7 +15,7 @@ const INTERNAL: [&str; 4] = [
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    let public = protox::compile([PUBLIC], ["proto"])?;
+    let public = protox::compile(PUBLIC, ["proto"])?;
     std::fs::write(out.join("public.bin"), public.encode_to_vec())?;
     // The internal files come first, because this step also writes an empty module for the public file.
     tonic_prost_build::configure()

@@ -5,6 +5,7 @@ use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;
+use crate::sim::checks::{ACKNOWLEDGED_LAW, OWN_DOMAIN_ONLY};
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
 use crate::{ChaosError, power_loss, process_faults};
@@ -95,6 +96,10 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),
         Mutant::ReviveErased => (Scenario::Calm, "erased stays erased"),
         Mutant::NewRulesEarly => (Scenario::Upgrade, "replicas agree"),
+        Mutant::BelieveSender | Mutant::BelieveLeader | Mutant::BelieveSnapshot => {
+            (Scenario::Authority, OWN_DOMAIN_ONLY)
+        }
+        Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),
     }
 }
 

@@ -42,4 +42,8 @@ mutants! {
     a_member_from_abroad: "admit-abroad",
     a_life_that_comes_back: "revive-erased",
     rules_that_some_apply_too_early: "new-rules-early",
+    a_message_in_another_member_s_name: "believe-sender",
+    a_pack_that_only_a_leader_vouches_for: "believe-leader",
+    a_snapshot_with_another_law: "believe-snapshot",
+    a_law_that_is_acknowledged_too_early: "settle-early",
 }

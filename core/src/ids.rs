@@ -202,6 +202,30 @@ impl Jurisdiction {
     }
 }
 
+/// The full name of a node, such as `eu/node-1`. Each domain chooses its own names, so a name alone may be ambiguous.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NodeId {
+    /// The name inside the domain. It sorts first, so that all releases choose the same founder of a group.
+    pub name: NodeName,
+    /// The domain.
+    pub domain: DomainId,
+}
+
+impl fmt::Display for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.domain, self.name)
+    }
+}
+
+impl FromStr for NodeId {
+    type Err = IdError;
+
+    fn from_str(text: &str) -> Result<Self, IdError> {
+        let (domain, name) = text.split_once('/').unwrap_or(("", text));
+        Ok(Self { name: name.parse()?, domain: domain.parse()? })
+    }
+}
+
 /// One of the [`limits::USER_SLOTS`] buckets over which a keyed hash spreads users. The hash key never leaves the
 /// home domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ids::{DomainId, GroupId, NodeName, RegionId};
+use crate::ids::{DomainId, GroupId, NodeId, NodeName, RegionId};
 
 /// The most voters of a group that spans domains.
 pub const GLOBAL_VOTERS_MAX: usize = 5;
@@ -18,6 +18,14 @@ pub struct NodeLocation {
     pub domain: DomainId,
     /// Its region.
     pub region: RegionId,
+}
+
+impl NodeLocation {
+    /// Returns the domain and the name.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        NodeId { name: self.name.clone(), domain: self.domain.clone() }
+    }
 }
 
 /// The refusal of a node outside the domain that a group is pinned to.
@@ -60,9 +68,9 @@ pub fn check_placement(
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GroupMembers {
     /// Nodes that vote.
-    pub voters: BTreeSet<NodeName>,
+    pub voters: BTreeSet<NodeId>,
     /// Nodes that receive the log but don't vote.
-    pub learners: BTreeSet<NodeName>,
+    pub learners: BTreeSet<NodeId>,
 }
 
 /// Chooses the members of `group` among `nodes`. Voters are spread over domains first, then over regions, then by
@@ -80,10 +88,10 @@ pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
     let wanted = odd_at_most(eligible.len().min(most));
     let mut voters = BTreeSet::new();
     for node in order_voters(&eligible).into_iter().take(wanted) {
-        voters.insert(node.name.clone());
+        voters.insert(node.node_id());
     }
     let learners =
-        eligible.iter().map(|s| s.name.clone()).filter(|name| !voters.contains(name)).collect();
+        eligible.iter().map(|s| s.node_id()).filter(|node| !voters.contains(node)).collect();
     GroupMembers { voters, learners }
 }
 
@@ -139,8 +147,8 @@ mod tests {
         ])
     }
 
-    fn names(set: &BTreeSet<NodeName>) -> Vec<&str> {
-        set.iter().map(NodeName::as_str).collect()
+    fn names(set: &BTreeSet<NodeId>) -> Vec<&str> {
+        set.iter().map(|node| node.name.as_str()).collect()
     }
 
     #[test]
@@ -152,7 +160,7 @@ mod tests {
         for lost in ["eu", "us", "in"] {
             let left = nodes
                 .iter()
-                .filter(|s| s.domain.as_str() != lost && members.voters.contains(&s.name))
+                .filter(|s| s.domain.as_str() != lost && members.voters.contains(&s.node_id()))
                 .count();
             assert!(left >= 3, "without {lost} only {left} of 5 voters are left");
         }

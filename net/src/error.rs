@@ -1,7 +1,7 @@
 //! Errors between peers. `Unreachable` proves that nothing was sent. `Uncertain` does not.
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::PinnedError;
 use bailiwick_core::placement::PlacementRefusal;
 use bailiwick_proto::failure::Failure;
@@ -15,7 +15,7 @@ pub enum ConnectError {
     #[error("{peer} is unreachable: {why}")]
     Unreachable {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The reason.
         why: String,
     },
@@ -23,13 +23,13 @@ pub enum ConnectError {
     #[error("no address is known for {peer}")]
     UnknownPeer {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
     },
     /// The peer is this node. A node never dials itself.
     #[error("{peer} is this node itself")]
     LocalNode {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
     },
     /// The mesh is being shut down.
     #[error("this node is stopping")]
@@ -59,7 +59,7 @@ pub enum CallError {
     #[error("{peer} did not reply: {why}")]
     Uncertain {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The reason.
         why: String,
     },
@@ -81,7 +81,7 @@ pub enum CallError {
     #[error("{peer} answered {failure}")]
     PeerFailure {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The failure that it sent.
         failure: Failure,
     },
@@ -106,11 +106,11 @@ impl CallError {
         !matches!(self, Self::Uncertain { .. } | Self::PeerFailure { .. })
     }
 
-    pub(crate) fn peer_unreachable(peer: &NodeName, disconnect: &Disconnect) -> Self {
+    pub(crate) fn peer_unreachable(peer: &NodeId, disconnect: &Disconnect) -> Self {
         ConnectError::Unreachable { peer: peer.clone(), why: disconnect.to_string() }.into()
     }
 
-    pub(crate) fn outcome_uncertain(peer: &NodeName, disconnect: &Disconnect) -> Self {
+    pub(crate) fn outcome_uncertain(peer: &NodeId, disconnect: &Disconnect) -> Self {
         Self::Uncertain { peer: peer.clone(), why: disconnect.to_string() }
     }
 }
@@ -122,7 +122,7 @@ pub enum StreamError {
     #[error("{peer}: {lost}")]
     Disconnected {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The reason.
         lost: Disconnect,
     },
@@ -130,7 +130,7 @@ pub enum StreamError {
     #[error("{peer} answered {failure}")]
     PeerFailure {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The failure that it sent.
         failure: Failure,
     },
@@ -138,7 +138,7 @@ pub enum StreamError {
     #[error("{peer} sent {what}")]
     Protocol {
         /// The peer.
-        peer: NodeName,
+        peer: NodeId,
         /// The thing that it sent.
         what: &'static str,
     },

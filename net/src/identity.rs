@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{ClusterName, DomainId, IdError, NodeName, RegionId};
+use bailiwick_core::ids::{ClusterName, DomainId, IdError, NodeId, NodeName, RegionId};
 use bailiwick_core::pinned::PeerDomain;
 use bailiwick_core::placement::NodeLocation;
 use rustls::pki_types::CertificateDer;
@@ -56,7 +56,7 @@ pub struct ProcessIdentity {
     pub region: RegionId,
     /// The role.
     pub role: ProcessRole,
-    /// The name, unique in the cluster.
+    /// The name, unique in the domain.
     pub name: NodeName,
 }
 
@@ -151,6 +151,12 @@ impl ProcessIdentity {
             [uri] => uri.parse(),
             _ => Err(IdentityError::Uris { found: uris.len() }),
         }
+    }
+
+    /// Returns the domain and the name.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        NodeId { name: self.name.clone(), domain: self.domain.clone() }
     }
 
     /// Returns the name, domain and region, for placement checks.

@@ -269,11 +269,11 @@ impl LinkCore {
     }
 
     fn unreachable_error(&self, disconnect: &Disconnect) -> CallError {
-        CallError::peer_unreachable(self.context.peer.name(), disconnect)
+        CallError::peer_unreachable(&self.context.peer.node_id(), disconnect)
     }
 
     fn uncertain_error(&self, disconnect: &Disconnect) -> CallError {
-        CallError::outcome_uncertain(self.context.peer.name(), disconnect)
+        CallError::outcome_uncertain(&self.context.peer.node_id(), disconnect)
     }
 
     async fn call(
@@ -342,7 +342,7 @@ impl LinkCore {
         match frame.kind {
             FrameKind::Data => Ok(frame.body),
             FrameKind::Failure => Err(CallError::PeerFailure {
-                peer: self.context.peer.name().clone(),
+                peer: self.context.peer.node_id(),
                 failure: wire::decode_failure(frame.body),
             }),
             FrameKind::Header => {

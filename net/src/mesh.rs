@@ -2,11 +2,12 @@
 //! closes all of them in order at shutdown.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_core::rng::SplitMix64;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -17,7 +18,7 @@ use crate::backoff::DialBackoff;
 use crate::dispatch::StreamDispatcher;
 use crate::error::ConnectError;
 use crate::handler::RpcHandler;
-use crate::identity::ProcessIdentity;
+use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::link::{AnyLink, PeerDialer};
 use crate::metrics::{GaugeGuard, NetMetrics, add_to_counter};
 use crate::peer::VerifiedPeer;
@@ -86,7 +87,7 @@ struct MeshInner {
     config: MeshConfig,
     metrics: Arc<NetMetrics>,
     tasks: TaskSupervisor,
-    slots: Mutex<BTreeMap<NodeName, PeerSlot>>,
+    slots: Mutex<BTreeMap<NodeId, PeerSlot>>,
     rng: Mutex<SplitMix64>,
     call_permits: Arc<Semaphore>,
     draining: CancellationToken,
@@ -145,7 +146,7 @@ impl Mesh {
     ///
     /// # Errors
     /// [`ConnectError`]. In every case nothing was sent.
-    pub async fn get_or_dial(&self, peer: &NodeName) -> Result<Arc<AnyLink>, ConnectError> {
+    pub async fn get_or_dial(&self, peer: &NodeId) -> Result<Arc<AnyLink>, ConnectError> {
         let mut dial_result = match self.start_or_join_dial(peer)? {
             DialAttempt::Connected(link) => return Ok(link),
             DialAttempt::Dialing(dial_result) => dial_result,
@@ -155,11 +156,28 @@ impl Mesh {
         outcome.unwrap_or_else(|| Err("the dial was cancelled".to_owned())).map_err(unreachable)
     }
 
+    /// Finds the domain of the node `name` at `addr`, by its certificate.
+    ///
+    /// # Errors
+    /// [`Disconnect`] if no node of that name answers there.
+    pub async fn identify_node(
+        &self,
+        name: &NodeName,
+        addr: SocketAddr,
+    ) -> Result<NodeId, Disconnect> {
+        add_to_counter(&self.0.metrics.dials, 1);
+        let dialed = self.0.new_dialer(addr).dial(ExpectedPeer::Node(name.clone())).await;
+        let connection =
+            dialed.inspect_err(|_| add_to_counter(&self.0.metrics.dial_failures, 1))?;
+        connection.close();
+        Ok(connection.peer_identity().node_id())
+    }
+
     /// Returns whether a connection to the peer is open.
     ///
     /// Keep-alive packets run on it, so a silent peer counts as gone after the transport's idle timeout.
     #[must_use]
-    pub fn is_connected(&self, peer: &NodeName) -> bool {
+    pub fn is_connected(&self, peer: &NodeId) -> bool {
         let slots = self.lock_slots();
         slots.get(peer).is_some_and(|slot| match &slot.state {
             LinkState::Connected(link) => link.disconnect_reason().is_none(),
@@ -169,7 +187,7 @@ impl Mesh {
 
     /// Returns when a frame of the peer last arrived, whichever side had dialed.
     #[must_use]
-    pub fn last_heard(&self, peer: &NodeName) -> Option<Instant> {
+    pub fn last_heard(&self, peer: &NodeId) -> Option<Instant> {
         self.lock_slots().get(peer).and_then(|slot| slot.activity.last_heard())
     }
 
@@ -208,15 +226,15 @@ impl Mesh {
         aborted
     }
 
-    fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeName, PeerSlot>> {
+    fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerSlot>> {
         self.0.lock_slots()
     }
 
-    fn start_or_join_dial(&self, peer: &NodeName) -> Result<DialAttempt, ConnectError> {
+    fn start_or_join_dial(&self, peer: &NodeId) -> Result<DialAttempt, ConnectError> {
         if self.0.draining.is_cancelled() {
             return Err(ConnectError::ShuttingDown);
         }
-        if *peer == self.0.local_identity.name {
+        if *peer == self.0.local_identity.node_id() {
             return Err(ConnectError::LocalNode { peer: peer.clone() });
         }
         let entry = self
@@ -284,14 +302,14 @@ impl PeerSlot {
 }
 
 impl MeshInner {
-    fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeName, PeerSlot>> {
+    fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerSlot>> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn get_or_insert_slot<'a>(
         &self,
-        slots: &'a mut BTreeMap<NodeName, PeerSlot>,
-        peer: &NodeName,
+        slots: &'a mut BTreeMap<NodeId, PeerSlot>,
+        peer: &NodeId,
     ) -> &'a mut PeerSlot {
         slots.entry(peer.clone()).or_insert_with(|| PeerSlot {
             state: LinkState::Idle,
@@ -311,24 +329,24 @@ impl MeshInner {
         PeerContext { peer, activity, frame_bytes_max: self.config.frame_bytes_max }
     }
 
+    fn new_dialer(&self, addr: SocketAddr) -> PeerDialer {
+        PeerDialer { transport: self.transport.clone(), addr, timeout: self.config.dial_timeout }
+    }
+
     async fn dial_peer(
         &self,
-        peer: &NodeName,
+        peer: &NodeId,
         entry: &PeerEntry,
         activity: Arc<PeerActivity>,
     ) -> DialResult {
         add_to_counter(&self.metrics.dials, 1);
-        let dialer = PeerDialer {
-            transport: self.transport.clone(),
-            addr: entry.addr,
-            timeout: self.config.dial_timeout,
-        };
+        let dialer = self.new_dialer(entry.addr);
         let connection = dialer
             .dial(entry.expected_peer.clone())
             .await
             .map_err(|disconnect| disconnect.to_string())?;
-        let found = &connection.peer_identity().name;
-        if found != peer {
+        let found = connection.peer_identity().node_id();
+        if found != *peer {
             connection.close();
             return Err(format!("{found} answers there"));
         }
@@ -337,7 +355,7 @@ impl MeshInner {
         Ok(Arc::new(AnyLink::from_connection(connection, context, dialer)))
     }
 
-    fn record_dial_result(&self, peer: &NodeName, entry: &PeerEntry, outcome: &DialResult) {
+    fn record_dial_result(&self, peer: &NodeId, entry: &PeerEntry, outcome: &DialResult) {
         let mut slots = self.lock_slots();
         let Some(slot) =
             slots.get_mut(peer).filter(|slot| slot.dialed_entry.as_ref() == Some(entry))
@@ -402,13 +420,13 @@ impl MeshInner {
     ) {
         let _counted = GaugeGuard::increment(&self.incoming_connections);
         let _shown = GaugeGuard::increment(&self.metrics.connections_in);
-        let activity = self.register_incoming_peer(&connection.peer_identity().name.clone());
+        let activity = self.register_incoming_peer(&connection.peer_identity().node_id());
         let context = self.new_peer_context(connection.peer_identity().clone(), activity);
         dispatcher.serve_connection(connection, context).await;
     }
 
     /// Registers an incoming connection of a peer. It ends any back-off, because the peer is back.
-    fn register_incoming_peer(&self, peer: &NodeName) -> Arc<PeerActivity> {
+    fn register_incoming_peer(&self, peer: &NodeId) -> Arc<PeerActivity> {
         let mut slots = self.lock_slots();
         let slot = self.get_or_insert_slot(&mut slots, peer);
         if matches!(slot.state, LinkState::BackingOff { .. }) {

@@ -1,6 +1,6 @@
 //! The peer at the other end of a connection, as its certificate attests.
 
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId, NodeName};
 use bailiwick_core::pinned::PeerDomain;
 use bailiwick_core::placement::{PlacementRefusal, check_placement};
 
@@ -43,6 +43,12 @@ impl VerifiedPeer {
     #[must_use]
     pub fn name(&self) -> &NodeName {
         &self.identity.name
+    }
+
+    /// Returns the peer's domain and name.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        self.identity.node_id()
     }
 
     /// Returns the peer's domain.

@@ -1,12 +1,10 @@
 //! The peer directory: the address of each peer, and the identity to expect there.
-//!
-//! It says nothing about a peer's domain or region. Only the peer's certificate says that.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::NodeId;
 
 use crate::identity::ExpectedPeer;
 
@@ -21,33 +19,36 @@ pub struct PeerEntry {
 
 /// The addresses of the peers. It may change while the mesh runs. All clones share one directory.
 #[derive(Debug, Clone, Default)]
-pub struct PeerDirectory(Arc<RwLock<BTreeMap<NodeName, PeerEntry>>>);
+pub struct PeerDirectory(Arc<RwLock<BTreeMap<NodeId, PeerEntry>>>);
 
 impl PeerDirectory {
     /// Adds a peer, or changes its entry. The mesh drops a connection to an old address when the peer is next used.
-    pub fn set(&self, peer: NodeName, entry: PeerEntry) {
+    pub fn set(&self, peer: NodeId, entry: PeerEntry) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(peer, entry);
     }
 
-    /// Adds a node of which only the name and the address are known.
-    pub fn set_node(&self, peer: &NodeName, addr: SocketAddr) {
-        self.set(peer.clone(), PeerEntry { addr, expected_peer: ExpectedPeer::Node(peer.clone()) });
+    /// Adds a node whose region is not known.
+    pub fn set_node(&self, peer: &NodeId, addr: SocketAddr) {
+        self.set(
+            peer.clone(),
+            PeerEntry { addr, expected_peer: ExpectedPeer::Node(peer.name.clone()) },
+        );
     }
 
     /// Removes a peer.
-    pub fn remove(&self, peer: &NodeName) {
+    pub fn remove(&self, peer: &NodeId) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).remove(peer);
     }
 
     /// Returns a peer's entry.
     #[must_use]
-    pub fn get(&self, peer: &NodeName) -> Option<PeerEntry> {
+    pub fn get(&self, peer: &NodeId) -> Option<PeerEntry> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
     }
 
-    /// Returns the names of all peers in the directory.
+    /// Returns all peers in the directory.
     #[must_use]
-    pub fn names(&self) -> Vec<NodeName> {
+    pub fn node_ids(&self) -> Vec<NodeId> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 }

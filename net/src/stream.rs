@@ -26,7 +26,7 @@ pub(crate) struct PeerContext {
 
 impl PeerContext {
     fn disconnect_to_error(&self, disconnect: Disconnect) -> StreamError {
-        StreamError::Disconnected { peer: self.peer.name().clone(), lost: disconnect }
+        StreamError::Disconnected { peer: self.peer.node_id(), lost: disconnect }
     }
 
     /// Checks that a cleared value may go to the peer.
@@ -249,7 +249,7 @@ impl FrameReceiver {
             .map_err(|disconnect| self.context.disconnect_to_error(disconnect))?;
         let Some(frame) = frame else { return Ok(None) };
         self.context.activity.record_received(frame.body.len());
-        let peer = || self.context.peer.name().clone();
+        let peer = || self.context.peer.node_id();
         match frame.kind {
             FrameKind::Data => Ok(Some(frame.body)),
             FrameKind::Failure => {

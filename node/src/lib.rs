@@ -1,5 +1,6 @@
 //! A Bailiwick node: it stores data in Raft groups, ranks items and serves routers and other nodes.
 
+pub mod authority;
 pub mod blobs;
 pub mod catalog;
 pub mod cluster;

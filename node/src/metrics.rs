@@ -11,6 +11,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use crate::authority::RefusalKind;
 use crate::cluster::RaftGroup;
 use crate::index_sync::GenerationEvent;
 use crate::start::NodeComponents;
@@ -55,6 +56,7 @@ impl Collector for NodeMetrics {
         self.encode_groups(&mut encoder)?;
         self.encode_catalogue(&mut encoder)?;
         self.encode_generations(&mut encoder)?;
+        self.encode_authority(&mut encoder)?;
         self.encode_net(&mut encoder)
     }
 }
@@ -117,6 +119,19 @@ impl NodeMetrics {
         let help = "Vectors that wait for the next generation";
         let metric = encoder.encode_descriptor("index_pending", help, None, MetricType::Gauge)?;
         ConstGauge::new(i64::try_from(pending).unwrap_or(i64::MAX)).encode(metric)
+    }
+
+    fn encode_authority(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let help = "Messages and commands of peers that were refused, by the check";
+        let mut family =
+            encoder.encode_descriptor("authority_refusals", help, None, MetricType::Counter)?;
+        RefusalKind::ALL.iter().try_for_each(|kind| {
+            let count = ConstCounter::new(self.0.refusals.get(*kind));
+            count.encode(family.encode_family(&[("check", kind.as_str())])?)
+        })?;
+        let help = "Signed statements that this node has applied";
+        let metric = encoder.encode_descriptor("ledger_position", help, None, MetricType::Gauge)?;
+        ConstGauge::new(u64_to_i64(self.0.control.view().ledger.position())).encode(metric)
     }
 
     fn encode_net(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {

@@ -1,24 +1,29 @@
 //! The policy resolver: finds the law for a home and a location, and trusts its packs only for the time of a lease.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{ApplicableLaw, PackSet};
 use jiff::civil::Date;
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::RaftGroup;
+use crate::cluster::{PeerStatuses, RaftGroup};
 use crate::control::ControlState;
 
 /// The most pairs of home and location whose resolved law is cached.
 const PAIRS_MAX: usize = 4096;
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves the law for a home and a location. It caches the result until the packs or the day change.
 pub struct PolicyResolver {
     control: Arc<ControlState>,
     group: Arc<RaftGroup>,
     lease: Duration,
+    /// True while another node of the domain knows statements that this one lacks.
+    is_disputed: AtomicBool,
     cache: Mutex<ResolverCache>,
 }
 
@@ -33,13 +38,40 @@ impl PolicyResolver {
     /// A resolver for the packs in `control`. They are valid for at most `lease` after `group` last confirmed them.
     #[must_use]
     pub fn new(control: Arc<ControlState>, group: Arc<RaftGroup>, lease: Duration) -> Self {
-        Self { control, group, lease, cache: Mutex::default() }
+        Self { control, group, lease, is_disputed: false.into(), cache: Mutex::default() }
     }
 
     /// Returns the time left of the lease; zero once it has expired.
     #[must_use]
     pub fn lease_left(&self) -> Duration {
-        self.group.staleness().map_or(Duration::ZERO, |age| self.lease.saturating_sub(age))
+        let age = self.group.staleness().filter(|_| !self.is_disputed.load(Ordering::Relaxed));
+        age.map_or(Duration::ZERO, |age| self.lease.saturating_sub(age))
+    }
+
+    /// Ends the lease while this node's ledger is not that of its domain. A leader can't forge statements, but it could
+    /// show each node other ones, and confirm them all. Runs until it is cancelled.
+    pub async fn compare_ledgers(self: Arc<Self>, domain: DomainId, peers: Arc<PeerStatuses>) {
+        let mut agreed_at = Instant::now();
+        loop {
+            let (own, hellos) = (Arc::clone(&self.control.view().ledger), peers.latest_hellos());
+            let domestic = hellos.iter().filter(|(peer, _)| peer.domain == domain);
+            let heads =
+                domestic.filter_map(|(peer, (_, hello, _))| Some((peer, hello.ledger.as_ref()?)));
+            let differing =
+                heads.filter(|(_, head)| !own.extends(head)).min_by_key(|(_, head)| head.position);
+            if differing.is_none() {
+                agreed_at = Instant::now();
+            }
+            // A node that is only behind gets the time of a lease to catch up.
+            let dispute = differing.filter(|(_, head)| {
+                head.position <= own.position() || agreed_at.elapsed() > self.lease
+            });
+            let was_disputed = self.is_disputed.swap(dispute.is_some(), Ordering::Relaxed);
+            if let Some((peer, _)) = dispute.filter(|_| !was_disputed) {
+                tracing::error!(%peer, "a node of this domain has another ledger; STRICT holds");
+            }
+            sleep(COMPARISON_INTERVAL).await;
+        }
     }
 
     /// Returns the law that applies. If the lease has expired, or `now` has no date, every place counts as STRICT.

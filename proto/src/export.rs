@@ -83,6 +83,8 @@ macro_rules! exports {
 // - All other messages are about machines.
 exports! {
     peer::Hello,
+    peer::LedgerHead,
+    peer::ReplayRequest,
     peer::ReceiptRequest,
     peer::ReceiptAnswer,
     peer::SliceNotice,

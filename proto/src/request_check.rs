@@ -45,10 +45,13 @@ const USER_CONTROLS: AccessRule = AccessRule::Scoped(&[TokenScope::Person, Token
 const CHANGE_CATALOG: AccessRule = AccessRule::Scoped(&[TokenScope::ItemsWrite]);
 const IMPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Import]);
 const READ_PACKS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyRead]);
+const WRITE_DRAFTS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyWrite]);
+const ANY_STAFF: AccessRule =
+    AccessRule::Scoped(&[TokenScope::PolicyWrite, TokenScope::PolicyApprove]);
 const OPERATE_CLUSTER: AccessRule = AccessRule::Scoped(&[TokenScope::ClusterAdmin]);
 
 /// The rule of each method of `bailiwick.v1`.
-pub const ACCESS_RULES: [(&str, AccessRule); 22] = [
+pub const ACCESS_RULES: [(&str, AccessRule); 33] = [
     ("Recommendations/Recommend", AccessRule::Open(TokenScope::Recommend)),
     ("Events/Record", AccessRule::Scoped(&[TokenScope::Events])),
     ("Imports/Events", IMPORT_EVENTS),
@@ -66,6 +69,17 @@ pub const ACCESS_RULES: [(&str, AccessRule); 22] = [
     ("Items/Delete", CHANGE_CATALOG),
     ("Policies/List", READ_PACKS),
     ("Policies/Get", READ_PACKS),
+    ("Law/Status", READ_PACKS),
+    ("Law/Log", READ_PACKS),
+    ("Law/GetDraft", READ_PACKS),
+    ("Law/GetEffect", READ_PACKS),
+    ("Law/CreateDraft", WRITE_DRAFTS),
+    ("Law/Submit", WRITE_DRAFTS),
+    ("Law/Approve", AccessRule::Scoped(&[TokenScope::PolicyApprove])),
+    ("Law/Activate", ANY_STAFF),
+    ("Law/Discard", ANY_STAFF),
+    ("Law/Suspend", ANY_STAFF),
+    ("Law/ChangeKey", ANY_STAFF),
     ("Cluster/Status", OPERATE_CLUSTER),
     ("Learning/Start", OPERATE_CLUSTER),
     ("Learning/Status", OPERATE_CLUSTER),
@@ -73,7 +87,7 @@ pub const ACCESS_RULES: [(&str, AccessRule); 22] = [
     ("Probe/Echo", OPERATE_CLUSTER),
 ];
 
-/// The message of a public method. Each method has a type of its own.
+/// The message of a public method. Only signed statements share one type.
 pub trait PublicRequest {
     /// The method, as [`ACCESS_RULES`] names it.
     const METHOD: &'static str;
@@ -103,6 +117,10 @@ public_requests! {
     v1::GetItemRequest => "Items/Get",
     v1::PatchItemRequest => "Items/Patch",
     v1::DeleteItemRequest => "Items/Delete",
+    v1::LawStatusRequest => "Law/Status",
+    v1::LawLogRequest => "Law/Log",
+    v1::GetDraftRequest => "Law/GetDraft",
+    v1::DraftEffectRequest => "Law/GetEffect",
     v1::ClusterStatusRequest => "Cluster/Status",
     v1::StartLearningRequest => "Learning/Start",
     v1::LearningStatusRequest => "Learning/Status",
@@ -150,6 +168,14 @@ checked_requests! {
     PatchItemRequest: |r| validate::validate_item_patch(r).map(drop);
     ResolveHomesRequest: validate::validate_homes;
     ClusterStatusRequest: |_| Ok(());
+    LawStatusRequest: |_| Ok(());
+    LawLogRequest: |_| Ok(());
+    GetDraftRequest: |_| Ok(());
+    DraftEffectRequest: |r| match r.days {
+        None | Some(1..=31) => Ok(()),
+        Some(_) => Err(Failure::invalid_field("days", "days must be 1 to 31")),
+    };
+    SignedRequest: check_signed_fields;
     StartLearningRequest: |_| Ok(());
     LearningStatusRequest: |_| Ok(());
     EchoRequest: validate::validate_echo;
@@ -167,4 +193,14 @@ impl CheckedRequest for v1::RollBackModelRequest {
     fn version_needed(&self) -> CallVersion {
         if self.from.is_some() { CallVersion::SECOND } else { CallVersion::FIRST }
     }
+}
+
+fn check_signed_fields(request: &v1::SignedRequest) -> Result<(), Failure> {
+    let v1::SignedRequest { statement, key, signature, .. } = request;
+    let fields = [("statement", statement), ("key", key), ("signature", signature)];
+    let Some((field, _)) = fields.into_iter().find(|(_, text)| text.is_empty()) else {
+        return Ok(());
+    };
+    let words = format!("{field} is missing; the console and `bailiwick policy` sign changes");
+    Err(Failure::invalid_field(field, words))
 }

@@ -38,11 +38,19 @@ pub enum Mutant {
     ReviveErased,
     /// Some replicas apply commands by the newest rules, before the log has that version.
     NewRulesEarly,
+    /// A Raft message counts whoever sends it.
+    BelieveSender,
+    /// Replicas apply packs, nodes and edges that no domain has signed.
+    BelieveLeader,
+    /// A snapshot replaces the ledger unchecked.
+    BelieveSnapshot,
+    /// A change of the law is acknowledged before all nodes heed it.
+    SettleEarly,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 21] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -60,6 +68,10 @@ impl Mutant {
         Self::AdmitAbroad,
         Self::ReviveErased,
         Self::NewRulesEarly,
+        Self::BelieveSender,
+        Self::BelieveLeader,
+        Self::BelieveSnapshot,
+        Self::SettleEarly,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -83,6 +95,10 @@ impl Mutant {
             Self::AdmitAbroad => "admit-abroad",
             Self::ReviveErased => "revive-erased",
             Self::NewRulesEarly => "new-rules-early",
+            Self::BelieveSender => "believe-sender",
+            Self::BelieveLeader => "believe-leader",
+            Self::BelieveSnapshot => "believe-snapshot",
+            Self::SettleEarly => "settle-early",
         }
     }
 }

@@ -8,6 +8,8 @@ use http::{Method, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::Value;
 
+use crate::LawOperation;
+
 const GRPC_PACKAGE: &str = "/bailiwick.v1.";
 
 /// One operation of the public API.
@@ -47,6 +49,8 @@ pub enum Operation {
     ListPolicies,
     /// Reading one pack.
     GetPolicy,
+    /// Changing the law, or reading its changes.
+    Law(LawOperation),
     /// Reading the state of the cluster.
     ClusterStatus,
     /// Starting a training run.
@@ -94,7 +98,7 @@ pub(crate) enum RouteClass {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 33] = [
         Self::Recommend,
         Self::RecordEvents,
         Self::ImportEvents,
@@ -112,6 +116,17 @@ impl Operation {
         Self::DeleteItem,
         Self::ListPolicies,
         Self::GetPolicy,
+        Self::Law(LawOperation::Status),
+        Self::Law(LawOperation::Log),
+        Self::Law(LawOperation::CreateDraft),
+        Self::Law(LawOperation::GetDraft),
+        Self::Law(LawOperation::GetEffect),
+        Self::Law(LawOperation::Submit),
+        Self::Law(LawOperation::Approve),
+        Self::Law(LawOperation::Activate),
+        Self::Law(LawOperation::Discard),
+        Self::Law(LawOperation::Suspend),
+        Self::Law(LawOperation::ChangeKey),
         Self::ClusterStatus,
         Self::StartLearning,
         Self::LearningStatus,
@@ -148,6 +163,7 @@ impl Operation {
             Self::DeleteItem => (M::DELETE, "/v1/items/{item}", "Items/Delete", "delete_item"),
             Self::ListPolicies => (M::GET, "/v1/policies", "Policies/List", "list_policies"),
             Self::GetPolicy => (M::GET, "/v1/policies/{pack}", "Policies/Get", "get_policy"),
+            Self::Law(operation) => operation.endpoint_spec(),
             Self::ClusterStatus => (M::GET, "/v1/cluster", "Cluster/Status", "cluster_status"),
             Self::StartLearning => (M::POST, "/v1/learning", "Learning/Start", "start_learning"),
             Self::LearningStatus => (M::GET, "/v1/learning", "Learning/Status", "learning_status"),
@@ -202,7 +218,7 @@ impl Operation {
     /// The status codes of a failure.
     pub(crate) fn failure_statuses(self) -> Vec<u16> {
         let mut statuses = vec![400, 401, 403, 409, 415, 429, 500, 503];
-        if self.path().contains('{') || self == Self::RollBackModel {
+        if self.path().contains('{') || matches!(self, Self::RollBackModel | Self::Law(_)) {
             statuses.push(404);
         }
         if self.body_kind() != BodyKind::Nothing {
@@ -226,6 +242,7 @@ impl Operation {
             | Self::DeleteItem
             | Self::StartLearning
             | Self::RollBackModel => CallEffect::Write,
+            Self::Law(operation) if operation.is_signed() => CallEffect::Write,
             _ => CallEffect::Read,
         }
     }
@@ -249,6 +266,7 @@ impl Operation {
             Self::StartLearning => reference_schema::<v1::StartLearningRequest>(schemas),
             Self::RollBackModel => reference_schema::<v1::RollBackModelRequest>(schemas),
             Self::Echo => reference_schema::<v1::EchoRequest>(schemas),
+            Self::Law(_) => reference_schema::<v1::SignedRequest>(schemas),
             _ => reference_schema::<v1::RecommendRequest>(schemas),
         }
     }
@@ -271,6 +289,7 @@ impl Operation {
             Self::DeleteItem => reference_schema::<v1::DeleteItemResponse>(schemas),
             Self::ListPolicies => reference_schema::<v1::ListPoliciesResponse>(schemas),
             Self::GetPolicy => reference_schema::<v1::Policy>(schemas),
+            Self::Law(operation) => operation.response_schema(schemas),
             Self::ClusterStatus => reference_schema::<v1::ClusterStatus>(schemas),
             Self::StartLearning | Self::LearningStatus | Self::RollBackModel => {
                 reference_schema::<v1::LearningStatus>(schemas)
@@ -312,6 +331,7 @@ impl Operation {
             | Self::ResolveHomes
             | Self::PatchItem
             | Self::Echo => BodyKind::Message,
+            Self::Law(operation) if operation.is_signed() => BodyKind::Message,
             _ => BodyKind::Nothing,
         }
     }
@@ -326,6 +346,8 @@ impl Operation {
         match self {
             Self::GetConsent | Self::GetInterests => &["revision"],
             Self::GetPolicy => &["version"],
+            Self::Law(LawOperation::Log) => &["after"],
+            Self::Law(LawOperation::GetEffect) => &["days"],
             _ => &[],
         }
     }
@@ -337,11 +359,12 @@ impl Operation {
             Self::GetErasure => default.max(Duration::from_secs(5)),
             // An erasure may delete a lot of data at once.
             Self::Erase => default.max(Duration::from_secs(10)),
-            Self::PutItems | Self::ImportEvents | Self::Export => {
-                default.max(Duration::from_secs(30))
-            }
+            Self::PutItems
+            | Self::ImportEvents
+            | Self::Export
+            | Self::Law(LawOperation::GetEffect) => default.max(Duration::from_secs(30)),
             // The leader of the control group may be far away, and all nodes report the model that they use.
-            Self::StartLearning | Self::LearningStatus | Self::RollBackModel => {
+            Self::StartLearning | Self::LearningStatus | Self::RollBackModel | Self::Law(_) => {
                 default.max(Duration::from_secs(10))
             }
             _ => default,

@@ -8,11 +8,13 @@ use axum::middleware::{Next, from_fn};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::CheckedRequest;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::cluster_server::{Cluster, ClusterServer};
 use bailiwick_proto::v1::events_server::{Events, EventsServer};
 use bailiwick_proto::v1::imports_server::{Imports, ImportsServer};
 use bailiwick_proto::v1::items_server::{Items, ItemsServer};
+use bailiwick_proto::v1::law_server::LawServer;
 use bailiwick_proto::v1::learning_server::{Learning, LearningServer};
 use bailiwick_proto::v1::person_server::{Person, PersonServer};
 use bailiwick_proto::v1::policies_server::{Policies, PoliciesServer};
@@ -59,6 +61,7 @@ pub(crate) fn build_routes(
         .add_service(PersonServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ItemsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(PoliciesServer::new(api.clone()).max_decoding_message_size(most))
+        .add_service(LawServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ClusterServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(LearningServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ProbeServer::new(api).max_decoding_message_size(MESSAGE_BYTES_MAX))
@@ -140,14 +143,14 @@ fn redirect_status(home: &str) -> Status {
 
 /// The services of `bailiwick.v1`.
 #[derive(Clone)]
-struct GrpcApi(Arc<RouterState>);
+pub(crate) struct GrpcApi(Arc<RouterState>);
 
 fn get_admitted_request<T>(request: &Request<T>) -> Result<Arc<AdmittedRequest>, Status> {
     let found = request.extensions().get::<Arc<AdmittedRequest>>();
     found.cloned().ok_or_else(|| Status::internal("the request was not let in"))
 }
 
-type GrpcResult<T> = Result<Response<T>, Status>;
+pub(crate) type GrpcResult<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl Recommendations for GrpcApi {
@@ -166,8 +169,7 @@ impl Events for GrpcApi {
         &self,
         request: Request<v1::RecordEventsRequest>,
     ) -> GrpcResult<v1::RecordEventsResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
@@ -177,8 +179,7 @@ impl Person for GrpcApi {
         &self,
         request: Request<v1::GetConsentRequest>,
     ) -> GrpcResult<v1::Consent> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn put_consent(
@@ -193,38 +194,41 @@ impl Person for GrpcApi {
         &self,
         request: Request<v1::GetInterestsRequest>,
     ) -> GrpcResult<v1::Interests> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn put_interests(
         &self,
         request: Request<v1::PutInterestsRequest>,
     ) -> GrpcResult<v1::Interests> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn export(&self, request: Request<v1::ExportRequest>) -> GrpcResult<v1::ExportResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn erase(&self, request: Request<v1::EraseRequest>) -> GrpcResult<v1::ErasureReceipt> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn get_erasure(
         &self,
         request: Request<v1::GetErasureRequest>,
     ) -> GrpcResult<v1::Erasure> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
 impl GrpcApi {
+    pub(crate) async fn forward<R: CheckedRequest, T: prost::Message + Default>(
+        &self,
+        request: Request<R>,
+    ) -> GrpcResult<T> {
+        let admitted = get_admitted_request(&request)?;
+        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+    }
+
     async fn upload_stream<R: UploadReport>(
         &self,
         request: Request<Streaming<R::Row>>,
@@ -256,8 +260,7 @@ impl Imports for GrpcApi {
         &self,
         request: Request<v1::ResolveHomesRequest>,
     ) -> GrpcResult<v1::ResolveHomesResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
@@ -271,21 +274,18 @@ impl Items for GrpcApi {
         &self,
         request: Request<v1::PatchItemRequest>,
     ) -> GrpcResult<v1::PatchItemResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn get(&self, request: Request<v1::GetItemRequest>) -> GrpcResult<v1::Item> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn delete(
         &self,
         request: Request<v1::DeleteItemRequest>,
     ) -> GrpcResult<v1::DeleteItemResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
@@ -309,8 +309,7 @@ impl Cluster for GrpcApi {
         &self,
         request: Request<v1::ClusterStatusRequest>,
     ) -> GrpcResult<v1::ClusterStatus> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
@@ -320,31 +319,27 @@ impl Learning for GrpcApi {
         &self,
         request: Request<v1::StartLearningRequest>,
     ) -> GrpcResult<v1::LearningStatus> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn status(
         &self,
         request: Request<v1::LearningStatusRequest>,
     ) -> GrpcResult<v1::LearningStatus> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 
     async fn roll_back(
         &self,
         request: Request<v1::RollBackModelRequest>,
     ) -> GrpcResult<v1::LearningStatus> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }
 
 #[tonic::async_trait]
 impl Probe for GrpcApi {
     async fn echo(&self, request: Request<v1::EchoRequest>) -> GrpcResult<v1::EchoResponse> {
-        let admitted = get_admitted_request(&request)?;
-        Ok(Response::new(self.0.forward(&admitted, request.get_ref()).await?))
+        self.forward(request).await
     }
 }

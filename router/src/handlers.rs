@@ -88,6 +88,7 @@ impl RouterState {
                 let request = v1::GetPolicyRequest { pack: input.path_parameter?, version };
                 to_json_response(&self.get_policy(&request)?)
             }
+            Operation::Law(operation) => self.answer_law(operation, admitted, input).await,
             Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
             Operation::StartLearning => {
                 forward!(input.parse_body::<v1::StartLearningRequest>()? => LearningStatus)

@@ -12,6 +12,8 @@ use crate::state::RouterState;
 use crate::topology::{ClusterView, UpstreamNode};
 
 const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The newest schema of packs that this release reads.
+const PACK_SCHEMA: u32 = 2;
 const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
@@ -40,7 +42,10 @@ pub(crate) async fn renew_lease(state: &RouterState) {
     let view = state.cluster_view.current();
     for node in order_nodes(state, &view) {
         let asked = Instant::now();
-        let request = GetTopologyCall { known_version: view.version };
+        let request = GetTopologyCall {
+            known_version: view.known_version(node.domain()).unwrap_or_default(),
+            pack_schema: PACK_SCHEMA,
+        };
         let fetch = node.client.get_topology(request, LEASE_TIMEOUT);
         let answer = tokio::time::timeout(LEASE_TIMEOUT, fetch).await;
         match answer {

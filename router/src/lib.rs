@@ -31,6 +31,7 @@ mod handlers;
 mod health;
 mod http_api;
 mod http_response;
+mod law;
 mod lease;
 mod metrics;
 pub mod network;
@@ -51,6 +52,7 @@ pub use bootstrap::{MutualTlsConnector, RouterResources, StartError};
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use embedded::{EmbeddedRouter, RouterParts};
 pub use endpoints::Operation;
+pub use law::LawOperation;
 pub use state::Clock;
 pub use topology::NodeConnector;
 

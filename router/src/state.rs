@@ -210,11 +210,16 @@ impl RouterState {
         admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
         let (up, edges) =
             (view.reachable_domains(), view.edge_urls.keys().cloned().collect::<BTreeSet<_>>());
+        // Only its own nodes sign for a domain.
+        let processors = match admitted.operation {
+            Operation::Law(_) => Vec::new(),
+            _ => list_processor_domains(&view, &law, class),
+        };
         let places = RoutingContext {
             local_domain: &self.local_domain,
             home,
             location: law.location.domain.as_ref(),
-            processors: &list_processor_domains(&view, &law, class),
+            processors: &processors,
             reachable: &up,
             redirectable: &edges,
         };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet, PackSource};
-use bailiwick_proto::edge;
+use bailiwick_proto::{edge, v1};
 use jiff::civil::Date;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -50,10 +50,21 @@ pub(crate) struct LoadedPack {
 }
 
 /// The cluster at one version of its topology.
+#[derive(Clone)]
 pub(crate) struct ClusterView {
-    pub(crate) version: u64,
+    version: u64,
     pub(crate) packs: PackSet,
     pub(crate) loaded_packs: Arc<[LoadedPack]>,
+    /// The drafts of this domain that are open for comment.
+    #[allow(dead_code, reason = "for the console")]
+    pub(crate) public_drafts: Arc<[v1::PolicyDraft]>,
+    /// The suspensions that hold. Nodes heed them; `packs` is an upper bound without them.
+    #[allow(dead_code, reason = "for the console")]
+    pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
+    /// The packs as the nodes of this domain last told them.
+    own_packs: Option<PackSet>,
+    /// The domain whose node told `version`.
+    source_domain: Option<DomainId>,
     pub(crate) nodes: Vec<Arc<UpstreamNode>>,
     pub(crate) edge_urls: BTreeMap<DomainId, String>,
     lease_until: Option<Instant>,
@@ -84,6 +95,11 @@ impl PolicyCache {
 }
 
 impl ClusterView {
+    /// Returns the version whose packs a node of `domain` need not send again.
+    pub(crate) fn known_version(&self, domain: &DomainId) -> Option<u64> {
+        (self.source_domain.as_ref() == Some(domain)).then_some(self.version)
+    }
+
     /// The time left of the lease. `None` if it has run out.
     pub(crate) fn lease_left(&self, now: Instant) -> Option<Duration> {
         self.lease_until.and_then(|until| until.checked_duration_since(now))
@@ -143,6 +159,10 @@ impl ClusterViewCell {
             version: 0,
             packs: PackSet::empty(),
             loaded_packs: Arc::new([]),
+            public_drafts: Arc::new([]),
+            suspensions: Arc::new([]),
+            own_packs: None,
+            source_domain: None,
             nodes: connect_nodes(&*connector, &seeds, &[]),
             edge_urls: edge_urls.clone(),
             lease_until: None,
@@ -159,8 +179,8 @@ impl ClusterViewCell {
     /// Replaces the view with the answer of a node in `domain`. The lease counts from `asked`, when the request was
     /// sent. Returns false if the node grants no lease.
     ///
-    /// The nodes of another domain keep the packs and their lease alive. They do not say where the nodes of this
-    /// domain are, nor where users are sent with their tokens.
+    /// The nodes of another domain keep the lease alive, and can make the packs stricter. They do not say where the
+    /// nodes of this domain are, nor where users are sent with their tokens.
     pub(crate) fn apply_topology(
         &self,
         topology: edge::Topology,
@@ -177,32 +197,28 @@ impl ClusterViewCell {
         let is_authority = *domain == self.local_domain
             || old.nodes.iter().all(|node| *node.domain() != self.local_domain);
         let lease = Duration::from_millis(topology.lease_ms).min(LEASE_MAX);
-        let lease_until = Some(asked + lease);
-        let same = topology.version == old.version && old.lease_until.is_some();
-        let (loaded_packs, packs, policy_cache) = match same {
-            true => {
-                (Arc::clone(&old.loaded_packs), old.packs.clone(), Arc::clone(&old.policy_cache))
+        let mut view = ClusterView {
+            version: topology.version,
+            source_domain: Some(domain.clone()),
+            nodes: self.merge_nodes(&topology.nodes, &old.nodes, is_authority),
+            lease_until: Some(asked + lease),
+            ..ClusterView::clone(&old)
+        };
+        if is_authority {
+            view.edge_urls = self.merge_edge_urls(topology.edges);
+        }
+        if old.known_version(domain) != Some(topology.version) {
+            let (loaded_packs, packs) = read_packs(topology.packs);
+            view.policy_cache = Arc::default();
+            if let Some(own) = old.own_packs.as_ref().filter(|_| !is_authority) {
+                view.packs = PackSet::for_rollout(own, &packs);
+            } else {
+                view.own_packs = is_authority.then(|| packs.clone());
+                (view.packs, view.loaded_packs) = (packs, loaded_packs.into());
+                view.public_drafts = topology.public_drafts.into();
+                view.suspensions = topology.suspensions.into();
             }
-            false => {
-                let (loaded_packs, packs) = read_packs(topology.packs);
-                (loaded_packs.into(), packs, Arc::default())
-            }
-        };
-        let nodes = self.merge_nodes(&topology.nodes, &old.nodes, is_authority);
-        let edge_urls = match is_authority {
-            true => self.merge_edge_urls(topology.edges),
-            false => old.edge_urls.clone(),
-        };
-        let version = topology.version;
-        let view = ClusterView {
-            version,
-            packs,
-            loaded_packs,
-            nodes,
-            edge_urls,
-            lease_until,
-            policy_cache,
-        };
+        }
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(view);
         true
     }
@@ -272,7 +288,7 @@ fn connect_nodes(
     nodes
 }
 
-/// Parses the packs. An unreadable pack makes its jurisdiction STRICT, and does not affect the others.
+/// Parses the packs. A version at fault does not count.
 fn read_packs(sources: Vec<String>) -> (Vec<LoadedPack>, PackSet) {
     let mut loaded_packs = Vec::new();
     let mut candidates = Vec::new();
@@ -377,5 +393,29 @@ mod tests {
         };
         assert_eq!(addresses("127.0.0.1:1"), ["127.0.0.1:1", "127.0.0.1:2"]);
         assert_eq!(addresses("127.0.0.1:2"), ["127.0.0.1:2"]);
+    }
+
+    #[tokio::test]
+    async fn a_foreign_node_does_not_move_the_home_of_a_place() {
+        let cluster_view = open_view(&topology_node("eu-1", "127.0.0.1:1"));
+        let home_after = |domain: &str, version| {
+            let pack = include_str!("../../deploy/policies/EU.toml");
+            let packs = vec![pack.replace("domain = \"eu\"", &format!("domain = \"{domain}\""))];
+            let topology =
+                edge::Topology { version, packs, lease_ms: 60_000, ..Default::default() };
+            cluster_view.apply_topology(topology, &domain.parse().unwrap(), Instant::now());
+            let (place, when) =
+                ("EU".parse().unwrap(), (jiff::civil::date(2026, 7, 1), Instant::now()));
+            cluster_view
+                .current()
+                .resolve_law(&place, &place, when)
+                .home
+                .domain
+                .clone()
+                .map(String::from)
+        };
+        assert_eq!(home_after("eu", 1).as_deref(), Some("eu"));
+        assert_eq!(home_after("us", 2), None);
+        assert_eq!(home_after("eu", 2).as_deref(), Some("eu"));
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{GroupId, NodeName};
+use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::transport::{Frame, FrameKind, Transport};
@@ -112,7 +112,7 @@ impl UntrustedPeer {
     }
 
     /// Connects to the node at `address`. Returns the reason if that fails.
-    pub async fn check_connection(&self, node: &NodeName, address: SocketAddr) -> Option<String> {
+    pub async fn check_connection(&self, node: &NodeId, address: SocketAddr) -> Option<String> {
         self.mesh.peer_directory().set_node(node, address);
         self.mesh.get_or_dial(node).await.err().map(|error| error.to_string())
     }

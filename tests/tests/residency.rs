@@ -17,7 +17,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, GroupId, NodeName};
+use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_net::pki::{self, CA_FILE, CA_KEY_FILE, CertificateLifetimes, TRUST_DIR};
 use bailiwick_net::{CallError, ProcessIdentity, RpcMethod, RpcTarget};
 use bailiwick_proto::export::GlobalGroupFrame;
@@ -35,8 +35,8 @@ use serde_json::json;
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");
 const LONG: Duration = Duration::from_secs(120);
 
-fn name(text: &str) -> NodeName {
-    text.parse().unwrap()
+fn name(text: &str) -> NodeId {
+    format!("{}/{text}", text.split('-').next().unwrap()).parse().unwrap()
 }
 
 /// Returns an identity, in the form that `bailiwick dev` uses.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::{Issuer, Jurisdiction, NodeName, Subject, UnixMillis};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{AgeBand, Service};
+use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 use bailiwick_net::sim::network::{LinkFaults, SimNetwork};
 use bailiwick_net::token::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_net::trust::DomainTrust;
@@ -28,6 +29,7 @@ use tokio::time::Instant;
 use super::SimError;
 use super::node::{BEGIN_MS, SimNode, SimNodeSetup};
 use super::scenario::Scenario;
+use super::staff::first_keys;
 use super::tap::LeakDetector;
 use super::trace::SimTrace;
 use super::wire::{SimLinks, SimNodeConnector};
@@ -47,16 +49,19 @@ pub const NODES: [(&str, &str, &str); 7] = [
 pub const ROUTERS: [(&str, &str, &str); 3] =
     [("eu-edge-1", "eu", "EU-DE"), ("us-edge-1", "us", "US-CA"), ("in-edge-1", "in", "IN")];
 
-/// The packs of these places.
-const PACKS: [(&str, &str); 7] = [
-    ("EU", include_str!("../../../deploy/policies/EU.toml")),
-    ("EU-DE", include_str!("../../../deploy/policies/EU-DE.toml")),
-    ("US", include_str!("../../../deploy/policies/US.toml")),
-    ("US-CA.2026", include_str!("../../../deploy/policies/US-CA.2026.toml")),
-    ("US-CA.2027", include_str!("../../../deploy/policies/US-CA.2027.toml")),
-    ("IN.2011", include_str!("../../../deploy/policies/IN.2011.toml")),
-    ("IN.2027", include_str!("../../../deploy/policies/IN.2027.toml")),
-];
+macro_rules! packs {
+    ($($name:literal),*) => {
+        [$((
+            $name,
+            include_str!(concat!("../../../deploy/policies/", $name, ".toml")),
+            include_str!(concat!("../../../core/tests/first_release/packs/", $name, ".toml")),
+        )),*]
+    };
+}
+
+/// The packs of these places: the name, the text of today, and that of the first release.
+const PACKS: [(&str, &str, &str); 7] =
+    packs!["EU", "EU-DE", "US", "US-CA.2026", "US-CA.2027", "IN.2011", "IN.2027"];
 
 const CLUSTER: &str = "sim";
 pub(super) const ISSUER: &str = "sim";
@@ -125,7 +130,7 @@ struct SimEnvironment {
 }
 
 impl SimEnvironment {
-    fn create(root: &Path, seed: u64) -> Result<Self, SimError> {
+    fn create(root: &Path, seed: u64, scenario: Scenario) -> Result<Self, SimError> {
         let mut dice = ChaCha8Rng::seed_from_u64(seed ^ 0x6b65_7973);
         let mut bundle = TrustBundle {
             cluster: CLUSTER.parse().map_err(SimError::from_error)?,
@@ -138,10 +143,7 @@ impl SimEnvironment {
         }
         keys::create_cluster_secret(&root.join("cluster.key")).map_err(SimError::from_error)?;
         overwrite_key(&root.join("cluster.key"), &mut dice)?;
-        fs::create_dir(root.join("policies"))?;
-        for (pack, text) in PACKS {
-            fs::write(root.join("policies").join(format!("{pack}.toml")), text)?;
-        }
+        write_law(root, scenario)?;
         let key = root.join("signing.pem");
         write_signing_key(&key)?;
         let issuer: Issuer = ISSUER.parse().map_err(SimError::from_error)?;
@@ -173,7 +175,7 @@ impl SimEnvironment {
             keys_dir: self.root.join("keys").join(domain),
             cluster_key: self.root.join("cluster.key"),
             credentials_dir: PathBuf::new(),
-            trust_dir: PathBuf::new(),
+            trust_dir: self.root.clone(),
             policies_dir: Some(self.root.join("policies")),
             listen_peers: peer_address(at),
             listen_edge: edge_address(at),
@@ -201,6 +203,22 @@ impl SimEnvironment {
             begins_with_first_release: false,
         })
     }
+}
+
+/// Writes the packs, and the first policy keys of `eu`. An upgrade begins with the packs of the first release.
+fn write_law(root: &Path, scenario: Scenario) -> Result<(), SimError> {
+    let dir = root.join("policies");
+    fs::create_dir(&dir)?;
+    for (pack, text, first_text) in PACKS {
+        fs::write(dir.join(format!("{pack}.toml")), text)?;
+        if scenario == Scenario::Upgrade {
+            fs::write(dir.join(format!("{pack}.first.toml")), first_text)?;
+        }
+    }
+    let owners = OwnersFile {
+        domains: [("eu".parse().map_err(SimError::from_error)?, first_keys())].into(),
+    };
+    Ok(fs::write(root.join(OWNERS_FILE), toml::to_string(&owners).map_err(SimError::from_error)?)?)
 }
 
 /// Creates a domain's keys, and replaces them by keys from the seed. Returns the public key of its receipts.
@@ -235,7 +253,7 @@ impl SimCluster {
     /// [`SimError`] if a file can't be written.
     pub fn new(seed: u64, scenario: Scenario) -> Result<Self, SimError> {
         let scratch = create_scratch_dir()?;
-        let environment = SimEnvironment::create(scratch.path(), seed)?;
+        let environment = SimEnvironment::create(scratch.path(), seed, scenario)?;
         let places = NODES
             .iter()
             .chain(&ROUTERS)

@@ -1,7 +1,10 @@
 //! The faults of a simulation, drawn by seed. Each fault begins, lasts a while and is repaired.
 
 mod damage;
+mod forgeries;
+mod missed_members;
 mod network;
+mod rogue;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,6 +159,8 @@ impl FaultInjector {
             FaultKind::BitRot => self.bit_rot(cluster).await,
             FaultKind::MemberAbroad => self.member_abroad(cluster).await,
             FaultKind::Upgrade => self.upgrade_node(cluster).await,
+            FaultKind::RogueNode => self.go_rogue(cluster).await,
+            FaultKind::MissedMembers => self.miss_members(cluster).await,
         }
     }
 

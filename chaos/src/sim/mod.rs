@@ -14,6 +14,7 @@ pub mod observe;
 pub mod run;
 pub mod scenario;
 pub mod seeds;
+pub mod staff;
 pub mod tap;
 pub mod trace;
 pub mod wire;

@@ -1,17 +1,19 @@
 //! One simulated run. A cluster starts, users act while faults happen, the cluster heals, and all promises are
 //! checked.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cpu_time::ProcessTime;
-use futures::future::join;
+use futures::future::{OptionFuture, join3};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checks::{erased, events, linearizable, pinned};
+use super::checks::{ACKNOWLEDGED_LAW, erased, events, linearizable, pinned};
 use super::faults::{FaultInjector, normal_link_faults};
 use super::observe::{GroupObserver, PromiseViolation};
 use super::scenario::Scenario;
+use super::staff::SimStaff;
 use super::{SimError, entropy};
 use crate::sim::checks::recovers;
 use crate::sim::clients::{
@@ -130,15 +132,28 @@ async fn play_scenario(
     let workload = SimWorkload::new(cluster)?;
     workload.load_initial_data().await;
     cluster.trace.add_line("SETTLED");
-    let acting = workload.clone();
+    let (acting, is_stopped) = (workload.clone(), AtomicBool::new(false));
+    let staff = match faults.scenario() {
+        Scenario::Law => Some(SimStaff::new(cluster).await?),
+        _ => None,
+    };
+    let governing = OptionFuture::from(staff.as_ref().map(|staff| staff.run(&is_stopped)));
     let wrong = async {
         let injected = faults.run(cluster).await;
         sleep(LOAD_AFTER_FAULTS).await;
         workload.stop();
+        is_stopped.store(true, Ordering::Relaxed);
         injected
     };
-    let (injected, ()) = join(wrong, acting.run_until_stopped()).await;
+    let (injected, (), governed) = join3(wrong, acting.run_until_stopped(), governing).await;
     injected?;
+    match governed {
+        Some(Ok(answers)) => {
+            cluster.trace.add_line(format_args!("{answers} answers under a new law"))
+        }
+        Some(Err(words)) => observer.record_violation(ACKNOWLEDGED_LAW, words),
+        None => {}
+    }
     faults.restart_crashed(cluster).await?;
     cluster.trace.add_line("HEALING");
     Ok(check_promises(cluster, &workload, faults.scenario()).await)
@@ -147,7 +162,9 @@ async fn play_scenario(
 async fn wait_until_healthy(cluster: &SimCluster) -> Result<(), SimError> {
     let began = Instant::now();
     loop {
-        let missing = recovers::find_unhealthy(cluster);
+        let mut missing = recovers::find_unhealthy(cluster);
+        let cores = cluster.nodes.values().filter_map(|node| node.core());
+        missing.extend(cores.flat_map(|core| core.services().cluster.unready_reasons()));
         if missing.is_empty() {
             return Ok(());
         }

@@ -1,5 +1,4 @@
-//! The scenarios. Each determines which faults a run draws, and how many. Moves of slots, moves of home and changes
-//! of policy get their own kinds once the product has them.
+//! The scenarios. Each determines which faults a run draws, and how many.
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -51,6 +50,10 @@ pub enum FaultKind {
     MemberAbroad,
     /// A node that runs the first release is stopped, and started with this one.
     Upgrade,
+    /// A node with a true certificate and the keys of its domain tries to speak for another domain.
+    RogueNode,
+    /// A follower is cut off while a new member joins and becomes the leader.
+    MissedMembers,
 }
 
 /// The scenarios, by the faults that they draw.
@@ -72,13 +75,17 @@ pub enum Scenario {
     Members,
     /// A rolling upgrade: some nodes begin with the rules of the first release.
     Upgrade,
+    /// A node of one domain attacks the others, and a follower misses a change of members.
+    Authority,
+    /// Staff change the law during cut links, restarts and wrong clocks.
+    Law,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Calm,
         Self::Power,
         Self::Partitions,
@@ -87,6 +94,8 @@ impl Scenario {
         Self::Clocks,
         Self::Members,
         Self::Upgrade,
+        Self::Authority,
+        Self::Law,
         Self::Everything,
     ];
 
@@ -102,6 +111,8 @@ impl Scenario {
             Self::Clocks => "clocks",
             Self::Members => "members",
             Self::Upgrade => "upgrade",
+            Self::Authority => "authority",
+            Self::Law => "law",
             Self::Everything => "everything",
         }
     }
@@ -139,6 +150,8 @@ impl Scenario {
             Self::Clocks => &[K::Clock],
             Self::Members => &[K::Wipe, K::Restart, K::Isolate, K::MemberAbroad],
             Self::Upgrade => &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate],
+            Self::Authority => &[K::RogueNode, K::MissedMembers],
+            Self::Law => &[K::DomainCut, K::Deaf, K::SomeWays, K::PowerCut, K::Restart, K::Clock],
             Self::Everything => &[
                 K::PowerCut,
                 K::PowerCutAtCall,
@@ -169,6 +182,7 @@ impl Scenario {
     pub fn draw_fault_count(self, dice: &mut ChaCha8Rng) -> u64 {
         match self {
             Self::Upgrade => dice.random_range(5..9),
+            Self::Authority => 2,
             _ => dice.random_range(2..5),
         }
     }

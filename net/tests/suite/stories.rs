@@ -198,11 +198,14 @@ pub async fn an_absent_peer_is_refused_at_once_while_it_is_too_early(world: impl
     let own = identity("eu", "eu-2");
     let (transport, addr) = world.transport(&own, "eu", None).await;
     transport.close(Duration::ZERO).await;
-    a.mesh.peer_directory().set_node(&own.name, addr);
-    assert!(matches!(a.mesh.get_or_dial(&own.name).await, Err(ConnectError::Unreachable { .. })));
+    a.mesh.peer_directory().set_node(&own.node_id(), addr);
+    assert!(matches!(
+        a.mesh.get_or_dial(&own.node_id()).await,
+        Err(ConnectError::Unreachable { .. })
+    ));
     let dials = a.metric("net_dials_total");
     for _ in 0..100 {
-        assert!(a.mesh.get_or_dial(&own.name).await.is_err());
+        assert!(a.mesh.get_or_dial(&own.node_id()).await.is_err());
     }
     assert!(a.metric("net_dials_total") <= dials + 1, "a hundred calls are not a hundred dials");
     let unknown = a.mesh.get_or_dial(&name("nobody")).await.err().unwrap();
@@ -219,7 +222,7 @@ pub async fn a_node_never_routes_to_itself(world: impl World) {
 pub async fn another_node_at_the_address_is_not_spoken_to(world: impl World) {
     let (a, b) = (join(&world, "eu", "eu-1").await, join(&world, "eu", "eu-2").await);
     let expected_peers = [
-        ExpectedPeer::Node(name("eu-3")),
+        ExpectedPeer::Node(name("eu-3").name),
         ExpectedPeer::Exactly(identity("us", "eu-2")),
         ExpectedPeer::RoleInDomain(bailiwick_net::ProcessRole::Node, "us".parse().unwrap()),
         ExpectedPeer::AnyMember,
@@ -235,7 +238,7 @@ pub async fn another_node_at_the_address_is_not_spoken_to(world: impl World) {
 pub async fn a_node_minted_by_another_domain_is_not_spoken_to(world: impl World) {
     let honest = join(&world, "eu", "eu-1").await;
     let forged = join_with(&world, identity("eu", "eu-2"), "us", config()).await;
-    let refusal = honest.refusal("eu-2", forged.addr, ExpectedPeer::Node(name("eu-2"))).await;
+    let refusal = honest.refusal("eu-2", forged.addr, ExpectedPeer::Node(name("eu-2").name)).await;
     assert!(refusal.contains("the CA of"), "{refusal}");
     assert!(!honest.mesh.is_connected(&name("eu-2")));
 }
@@ -244,7 +247,7 @@ pub async fn a_node_minted_by_another_domain_is_not_spoken_to(world: impl World)
 pub async fn a_node_minted_by_another_domain_is_not_listened_to(world: impl World) {
     let honest = join(&world, "eu", "eu-1").await;
     let forged = join_with(&world, identity("eu", "eu-2"), "us", config()).await;
-    let refusal = forged.refusal("eu-1", honest.addr, ExpectedPeer::Node(name("eu-1"))).await;
+    let refusal = forged.refusal("eu-1", honest.addr, ExpectedPeer::Node(name("eu-1").name)).await;
     assert!(refusal.contains("unreachable"), "{refusal}");
     assert_eq!(honest.echo.seen(), 0);
     assert_eq!(honest.metric("net_handshake_failures_total"), 1);
@@ -254,7 +257,7 @@ pub async fn a_router_is_not_a_peer(world: impl World) {
     let node = join(&world, "eu", "eu-1").await;
     let own = "spiffe://demo/domain/eu/region/eu-west/router/eu-edge-1".parse().unwrap();
     let router = join_with(&world, own, "eu", config()).await;
-    router.refusal("eu-1", node.addr, ExpectedPeer::Node(name("eu-1"))).await;
+    router.refusal("eu-1", node.addr, ExpectedPeer::Node(name("eu-1").name)).await;
     assert_eq!(node.metric("net_handshake_failures_total"), 1);
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::NodeId;
 use bailiwick_net::backoff::DialBackoff;
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{
@@ -49,8 +49,9 @@ pub fn identity(domain: &str, name: &str) -> ProcessIdentity {
     format!("spiffe://demo/domain/{domain}/region/{domain}-west/node/{name}").parse().unwrap()
 }
 
-pub fn name(text: &str) -> NodeName {
-    text.parse().unwrap()
+/// Returns the node whose name begins with its domain.
+pub fn name(text: &str) -> NodeId {
+    format!("{}/{text}", text.split('-').next().unwrap()).parse().unwrap()
 }
 
 pub fn frame(bytes: impl Into<Bytes>) -> GlobalGroupFrame {
@@ -102,12 +103,12 @@ pub async fn join_with(
 
 impl Member {
     pub fn knows(&self, other: &Member) -> &Self {
-        self.mesh.peer_directory().set_node(&other.mesh.local_identity().name, other.addr);
+        self.mesh.peer_directory().set_node(&other.mesh.local_identity().node_id(), other.addr);
         self
     }
 
     pub async fn link(&self, other: &Member) -> Arc<AnyLink> {
-        self.knows(other).mesh.get_or_dial(&other.mesh.local_identity().name).await.unwrap()
+        self.knows(other).mesh.get_or_dial(&other.mesh.local_identity().node_id()).await.unwrap()
     }
 
     /// Dials repeatedly, as a caller would, until the peer answers.

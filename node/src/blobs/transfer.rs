@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{AnySender, FrameReceiver, Mesh, RpcMethod, RpcTarget};
 use bailiwick_proto::failure::Failure;
@@ -33,9 +33,7 @@ const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
 /// Sends files to peers and fetches files from them.
 pub struct BlobTransfer {
     /// This node's name.
-    pub own_name: NodeName,
-    /// This node's domain.
-    pub own_domain: DomainId,
+    pub own_node: NodeId,
     /// The connections to peers.
     pub mesh: Arc<Mesh>,
     /// The cluster's state, which lists the nodes.
@@ -124,18 +122,17 @@ impl BlobTransfer {
         first: Option<&NodeName>,
     ) -> Result<(), Failure> {
         let view = self.control.view();
-        let mut peers: Vec<_> = view.nodes.values().map(|node| &node.site).collect();
-        peers.retain(|site| site.name != self.own_name);
-        peers.sort_by_key(|site| {
-            let named = first == Some(&site.name);
-            (!self.mesh.is_connected(&site.name), !named, site.domain != self.own_domain)
+        let mut peers: Vec<_> = view.nodes.keys().filter(|node| **node != self.own_node).collect();
+        peers.sort_by_key(|peer| {
+            let named = first == Some(&peer.name);
+            (!self.mesh.is_connected(peer), !named, peer.domain != self.own_node.domain)
         });
         let mut last = Failure::new(ErrorKind::NotFound, "there is no other node");
-        for site in peers {
-            match self.fetch_from_node(&site.name, method, content, store).await {
+        for peer in peers {
+            match self.fetch_from_node(peer, method, content, store).await {
                 Ok(()) => return Ok(()),
                 Err(failure) => {
-                    tracing::info!(peer = %site.name, %failure, "a file was not fetched");
+                    tracing::info!(%peer, %failure, "a file was not fetched");
                     if last.kind != ErrorKind::Unavailable {
                         last = failure;
                     }
@@ -151,7 +148,7 @@ impl BlobTransfer {
     /// [`Failure`] if the node does not have the file, is unreachable or slow, or sends something else.
     pub async fn fetch_from_node(
         &self,
-        node: &NodeName,
+        node: &NodeId,
         method: u8,
         content: BlobId,
         store: &Arc<BlobStore>,
@@ -163,7 +160,7 @@ impl BlobTransfer {
 
     async fn receive_blob(
         &self,
-        node: &NodeName,
+        node: &NodeId,
         method: u8,
         content: BlobId,
         store: &Arc<BlobStore>,

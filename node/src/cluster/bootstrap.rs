@@ -4,62 +4,45 @@
 //! if placement wants that and it has caught up.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{NodeName, UnixMillis};
+use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::placement::{self, NodeLocation};
 use bailiwick_net::stagger::join_staggered;
 use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
-use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Hello;
-use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::{ControlCommand, ControlOutcome};
 use bailiwick_raft::types::{GroupMember, LogVersion};
 use prost::Message as _;
 use tokio::time::sleep;
 
-use super::RaftGroup;
-use crate::control;
+use super::{RaftGroup, SeedList};
 use crate::environment::Clock;
 
 /// The time limit of one hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two attempts while the cluster gathers.
-const GATHER_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const GATHER_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause between two rounds of hellos once all peers have answered. Later rounds notice clock skew and new
 /// addresses.
 const HELLO_INTERVAL: Duration = Duration::from_secs(5);
-/// The time limit of one attempt to register. After it, the node tries again.
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A peer's address at the start. The peer's certificate says who it is and where it stands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SeedPeer {
-    /// The peer's name.
-    pub name: NodeName,
-    /// The address on which it listens for other nodes.
-    pub peer_address: SocketAddr,
-}
 
 /// The latest hello of each peer, with the peer's location and the time of arrival.
 #[derive(Default)]
 pub struct PeerStatuses {
-    peers: Mutex<BTreeMap<NodeName, (NodeLocation, Hello, UnixMillis)>>,
+    peers: Mutex<BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)>>,
 }
 
 impl PeerStatuses {
     /// Records the hello that a peer sent at `now`.
     pub fn record_hello(&self, site: NodeLocation, hello: Hello, now: UnixMillis) {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
-        peers.insert(site.name.clone(), (site, hello, now));
+        peers.insert(site.node_id(), (site, hello, now));
     }
 
     /// Returns the latest hello of each peer.
     #[must_use]
-    pub fn latest_hellos(&self) -> BTreeMap<NodeName, (NodeLocation, Hello, UnixMillis)> {
+    pub fn latest_hellos(&self) -> BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -86,9 +69,9 @@ pub async fn run_hello_loop(
 ) {
     let mut span = Duration::ZERO;
     loop {
-        let names = mesh.peer_directory().names();
-        let peers: Vec<NodeName> =
-            names.into_iter().filter(|n| *n != mesh.local_identity().name).collect();
+        let names = mesh.peer_directory().node_ids();
+        let peers: Vec<NodeId> =
+            names.into_iter().filter(|n| *n != mesh.local_identity().node_id()).collect();
         let hellos = peers.iter().map(|peer| exchange_hello(&mesh, peer, &own, &statuses, &clock));
         let all = join_staggered(span, hellos.collect()).await.into_iter().all(|answered| answered);
         span = if all { HELLO_INTERVAL / 2 } else { Duration::ZERO };
@@ -96,9 +79,9 @@ pub async fn run_hello_loop(
     }
 }
 
-async fn exchange_hello(
+pub(super) async fn exchange_hello(
     mesh: &Mesh,
-    peer: &NodeName,
+    peer: &NodeId,
     own: &Arc<dyn Fn() -> Hello + Send + Sync>,
     statuses: &PeerStatuses,
     clock: &Clock,
@@ -119,7 +102,7 @@ async fn exchange_hello(
 pub async fn bootstrap_group(
     group: Arc<RaftGroup>,
     own: GroupMember,
-    seeds: Vec<SeedPeer>,
+    seeds: Arc<SeedList>,
     statuses: Arc<PeerStatuses>,
 ) {
     loop {
@@ -150,28 +133,29 @@ enum BootstrapRole {
 fn initial_members(
     group: &RaftGroup,
     own: &GroupMember,
-    seeds: &[SeedPeer],
+    seeds: &SeedList,
     statuses: &PeerStatuses,
 ) -> BootstrapRole {
+    let have_seeds_answered = seeds.have_all_answered();
     let hellos = statuses.latest_hellos();
     let id = group.id().to_string();
     if hellos.values().any(|(_, hello, _)| hello.groups.contains(&id)) {
         return BootstrapRole::Joiner;
     }
-    if seeds.iter().any(|seed| seed.name != own.name && !hellos.contains_key(&seed.name)) {
+    if !have_seeds_answered {
         return BootstrapRole::Undecided;
     }
     let peers = hellos.values().map(|(site, hello, _)| {
         (GroupMember::new(site.clone(), log_version_of(hello)), hello.raft_id)
     });
-    let everyone: BTreeMap<NodeName, (GroupMember, u64)> = peers
+    let everyone: BTreeMap<NodeId, (GroupMember, u64)> = peers
         .chain([(own.clone(), *group.raft().node_id())])
-        .map(|(member, id)| (member.name.clone(), (member, id)))
+        .map(|(member, id)| (member.node_id(), (member, id)))
         .collect();
     let sites: Vec<NodeLocation> =
         everyone.values().map(|(member, _)| member.clone().into()).collect();
     let voters = placement::choose_members(group.id(), &sites).voters;
-    if voters.first() != Some(&own.name) {
+    if voters.first() != Some(&own.node_id()) {
         return BootstrapRole::Joiner;
     }
     let found = voters.iter().filter_map(|name| everyone.get(name));
@@ -181,33 +165,4 @@ fn initial_members(
 /// Returns the newest log version that a peer applies.
 pub(super) fn log_version_of(hello: &Hello) -> LogVersion {
     LogVersion::from_number(hello.cluster_version)
-}
-
-/// Proposes a control change until the group accepts it or refuses it for good.
-///
-/// # Errors
-/// The refusal, as a [`Failure`].
-pub async fn commit_control_change(
-    control_group: &RaftGroup,
-    change: Change,
-) -> Result<(), Failure> {
-    let command = ControlCommand { format: control::FORMAT, at_ms: 0, change: Some(change) };
-    let command: bytes::Bytes = command.encode_to_vec().into();
-    loop {
-        match control_group.propose_anywhere(command.clone(), PROPOSE_TIMEOUT).await {
-            Ok(done) => return check_control_outcome(&done.outcome),
-            Err(super::GroupError::Refused(failure)) => return Err(failure),
-            Err(error) => tracing::debug!(%error, "the control group did not take a change yet"),
-        }
-        sleep(GATHER_INTERVAL).await;
-    }
-}
-
-fn check_control_outcome(bytes: &bytes::Bytes) -> Result<(), Failure> {
-    let outcome = ControlOutcome::decode(bytes.clone());
-    let outcome = outcome.map_err(|e| Failure::new(ErrorKind::Broken, e.to_string()))?;
-    match outcome.refused.as_str() {
-        "" => Ok(()),
-        why => Err(Failure::new(ErrorKind::Refused, why)),
-    }
 }

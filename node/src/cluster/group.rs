@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{GroupId, NodeName, UnixMillis};
+use bailiwick_core::ids::{GroupId, NodeId, UnixMillis};
 use bailiwick_net::{CallError, Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Propose, ProposeAnswer, ReadIndex, ReadIndexAnswer};
@@ -168,11 +168,11 @@ impl RaftGroup {
 
     /// Returns the leader's id and name, as far as this node knows them.
     #[must_use]
-    pub fn leader(&self) -> Option<(RaftId, NodeName)> {
+    pub fn leader(&self) -> Option<(RaftId, NodeId)> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let id = metrics.current_leader?;
         let node: &GroupMember = metrics.membership_config.membership().get_node(&id)?;
-        Some((id, node.name.clone()))
+        Some((id, node.node_id()))
     }
 
     /// Checks that every member can apply the commands of `version`.
@@ -246,7 +246,7 @@ impl RaftGroup {
         if self.leader().is_some() {
             return self.propose(command, within).await;
         }
-        for peer in self.mesh.peer_directory().names() {
+        for peer in self.mesh.peer_directory().node_ids() {
             match self.forward_command(&peer, command.clone(), within).await {
                 Err(GroupError::NoLeader { .. }) => {}
                 taken => return taken,
@@ -257,7 +257,7 @@ impl RaftGroup {
 
     async fn forward_command(
         &self,
-        leader: &NodeName,
+        leader: &NodeId,
         command: Bytes,
         within: Duration,
     ) -> Result<CommittedCommand, GroupError> {

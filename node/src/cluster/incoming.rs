@@ -5,29 +5,26 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::GroupId;
+use bailiwick_core::ids::NodeId;
 use bailiwick_net::{
     AnySender, FrameReceiver, RpcHandler, RpcMethod, RpcReply, RpcTarget, VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndexAnswer, SnapshotHeader};
-use bailiwick_proto::store::ControlCommand;
 use bailiwick_raft::adapter::message_target;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::types::codec::{CodecError, Encode};
-use bailiwick_raft::types::{Membership, Snapshot, SnapshotMeta, TypeConfig, Vote};
+use bailiwick_raft::types::{Snapshot, SnapshotMeta, TypeConfig, Vote};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
-use openraft::entry::RaftPayload as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 
 use super::wire::GroupFrame;
 use super::{RaftGroup, RaftGroups};
-use crate::catalog;
-use crate::control::{ControlState, check_control_proposal};
+use crate::authority::MessageGate;
 
 /// The time limit of a command or read that a peer forwards.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,11 +55,11 @@ pub trait PeerServices: Send + Sync + 'static {
 /// Answers the calls and streams of peers.
 pub struct PeerRpcHandler {
     /// The groups, set once they run. Until then, peers get `Unavailable` and try again.
-    pub groups: OnceLock<RaftGroups>,
+    pub groups: OnceLock<Arc<RaftGroups>>,
     /// The services behind the custom methods, set once they run.
     pub services: OnceLock<Arc<dyn PeerServices>>,
-    /// The state that control commands are checked against.
-    pub control: Arc<ControlState>,
+    /// Checks each message before Raft sees it.
+    pub gate: Arc<MessageGate>,
     /// Builds the hello that this node sends.
     pub hello_builder: Box<dyn Fn() -> Hello + Send + Sync>,
     /// Receives the hellos of peers.
@@ -77,12 +74,43 @@ fn codec_failure(error: CodecError) -> Failure {
     Failure::new(error.kind(), error.to_string())
 }
 
+/// One peer's way into one group.
+struct GroupEntrance {
+    gate: Arc<MessageGate>,
+    groups: Arc<RaftGroups>,
+    group: Arc<RaftGroup>,
+    from: NodeId,
+}
+
+impl GroupEntrance {
+    fn check_vote(&self, vote: &Vote) -> Result<(), Failure> {
+        self.gate.check_vote(&self.groups, &self.group, &self.from, vote)
+    }
+
+    fn read_vote_request(&self, body: Bytes) -> Result<VoteRequest<TypeConfig>, Failure> {
+        let request = VoteRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
+        self.check_vote(&request.vote).map(|()| request)
+    }
+
+    fn read_append(&self, body: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Failure> {
+        let request = AppendEntriesRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
+        self.check_vote(&request.vote)?;
+        self.gate.check_entries(&self.group, &self.from, &request).map(|()| request)
+    }
+}
+
 impl PeerRpcHandler {
-    fn require_group(&self, target: &RpcTarget) -> Result<&Arc<RaftGroup>, Failure> {
+    fn find_entrance(
+        &self,
+        from: &VerifiedPeer,
+        target: &RpcTarget,
+    ) -> Result<GroupEntrance, Failure> {
         let id =
             target.group.as_ref().ok_or_else(|| invalid_failure(&"the request names no group"))?;
-        let group = self.groups.get().and_then(|groups| groups.get(id));
-        group.ok_or_else(|| Failure::new(ErrorKind::Unavailable, format!("{id} does not run here")))
+        let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
+        let groups = Arc::clone(self.groups.get().ok_or_else(missing)?);
+        let group = Arc::clone(groups.get(id).ok_or_else(missing)?);
+        Ok(GroupEntrance { gate: Arc::clone(&self.gate), groups, group, from: from.node_id() })
     }
 
     async fn handle_raft_call(
@@ -91,7 +119,8 @@ impl PeerRpcHandler {
         target: RpcTarget,
         body: Bytes,
     ) -> Result<RpcReply, Failure> {
-        let group = self.require_group(&target)?;
+        let entrance = self.find_entrance(from, &target)?;
+        let group = &entrance.group;
         let raft = group.raft();
         let broken =
             |error: &dyn std::fmt::Display| Failure::new(ErrorKind::Broken, error.to_string());
@@ -100,13 +129,11 @@ impl PeerRpcHandler {
         }
         let bytes = match target.method {
             RpcMethod::Append => {
-                let request =
-                    AppendEntriesRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
-                check_memberships(group, &request)?;
+                let request = entrance.read_append(body)?;
                 raft.append_entries(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Vote => {
-                let request = VoteRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
+                let request = entrance.read_vote_request(body)?;
                 let asked = request.vote;
                 let mut answer = raft.vote(request).await.map_err(|e| broken(&e))?;
                 if is_planted(Mutant::GrantTwice) {
@@ -115,12 +142,13 @@ impl PeerRpcHandler {
                 answer.encode()
             }
             RpcMethod::PreVote => {
-                let request = VoteRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
+                let request = entrance.read_vote_request(body)?;
                 raft.pre_vote(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Transfer => {
                 let request =
                     TransferLeaderRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
+                entrance.check_vote(request.from_leader())?;
                 raft.handle_transfer_leader(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Propose => self.handle_proposal(from, group, body).await?,
@@ -137,20 +165,11 @@ impl PeerRpcHandler {
         body: Bytes,
     ) -> Result<Bytes, Failure> {
         let propose = Propose::decode(body).map_err(|error| invalid_failure(&error))?;
-        if *group.id() == GroupId::Control {
-            let command = ControlCommand::decode(propose.command.as_slice());
-            let command = command.map_err(|error| invalid_failure(&error))?;
-            check_control_proposal(
-                &from.identity().to_node_location(),
-                &command,
-                &self.control.view(),
-            )
-            .map_err(|why| Failure::new(ErrorKind::Refused, why))?;
-        }
-        if matches!(group.id(), GroupId::Catalog(_)) {
-            catalog::check_catalog_proposal(from.name(), &propose.command)
-                .map_err(|why| Failure::new(ErrorKind::Refused, why))?;
-        }
+        self.gate.check_proposal(
+            group.id(),
+            &from.identity().to_node_location(),
+            &propose.command,
+        )?;
         let done = group.propose_locally(propose.command.into(), REQUEST_TIMEOUT).await?;
         let answer = ProposeAnswer { log_index: done.log_index, outcome: done.outcome.into() };
         Ok(answer.encode_to_vec().into())
@@ -158,27 +177,22 @@ impl PeerRpcHandler {
 
     async fn handle_append_stream(
         &self,
+        from: &VerifiedPeer,
         target: RpcTarget,
         mut tx: AnySender,
         mut rx: FrameReceiver,
     ) -> Result<(), Failure> {
-        let group = Arc::clone(self.require_group(&target)?);
+        let entrance = self.find_entrance(from, &target)?;
+        let group = Arc::clone(&entrance.group);
         let Some(first) = receive_frame(&mut rx).await? else { return Ok(()) };
         check_target(&group, &first)?;
-        let here = Arc::clone(&group);
-        let requests = stream::unfold((Some(first), rx), move |(first, mut rx)| {
-            let here = Arc::clone(&here);
-            async move {
-                // A stream that is lost, malformed or against placement just ends. The leader then opens another.
-                let frame = match first {
-                    Some(first) => first,
-                    None => rx.recv().await.ok()??,
-                };
-                let request = AppendEntriesRequest::<TypeConfig>::decode(frame).ok()?;
-                check_memberships(&here, &request).ok()?;
-                Some((request, (None, rx)))
-            }
+        let first = entrance.read_append(first)?;
+        // A stream that is lost, malformed or refused just ends. The leader then opens another.
+        let rest = stream::unfold((entrance, rx), |(entrance, mut rx)| async move {
+            let request = entrance.read_append(rx.recv().await.ok()??).ok()?;
+            Some((request, (entrance, rx)))
         });
+        let requests = stream::iter([first]).chain(rest);
         let mut results = Box::pin(group.raft().stream_append(Box::pin(requests)));
         while let Some(result) = results.next().await {
             let result =
@@ -194,15 +208,18 @@ impl PeerRpcHandler {
 
     async fn handle_snapshot(
         &self,
+        from: &VerifiedPeer,
         target: &RpcTarget,
         tx: &mut AnySender,
         mut rx: FrameReceiver,
     ) -> Result<(), Failure> {
-        let group = self.require_group(target)?;
+        let entrance = self.find_entrance(from, target)?;
+        let group = &Arc::clone(&entrance.group);
         let short = || invalid_failure(&"the transfer ended early");
         let vote = receive_frame(&mut rx).await?.ok_or_else(short)?;
         check_target(group, &vote)?;
         let vote = Vote::decode(vote).map_err(codec_failure)?;
+        entrance.check_vote(&vote)?;
         let meta = SnapshotMeta::decode(receive_frame(&mut rx).await?.ok_or_else(short)?)
             .map_err(codec_failure)?;
         let header = SnapshotHeader::decode(receive_frame(&mut rx).await?.ok_or_else(short)?);
@@ -215,8 +232,13 @@ impl PeerRpcHandler {
             receiver =
                 run_blocking(group, move || receiver.write(&chunk).map(|()| receiver)).await?;
         }
-        let snapshot = run_blocking(group, move || receiver.finish(sha256)).await?;
-        let installed = group.raft().install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let finish = move || {
+            let snapshot = Snapshot { meta, snapshot: receiver.finish(sha256)? };
+            let GroupEntrance { gate, group, from, .. } = &entrance;
+            Ok(gate.check_snapshot(group, from, &vote, &snapshot).map(|()| snapshot))
+        };
+        let snapshot = run_blocking(group, finish).await??;
+        let installed = group.raft().install_full_snapshot(vote, snapshot).await;
         let answer =
             installed.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
         let frame = GroupFrame::new(group.id(), answer.encode());
@@ -232,20 +254,6 @@ fn check_target(group: &RaftGroup, message: &Bytes) -> Result<(), Failure> {
             Err(Failure::new(ErrorKind::Stale, "this node returned as a new member of the group"))
         }
     }
-}
-
-/// Refuses entries with a membership that this node can't accept, before Raft sees them. The storage would refuse them
-/// too, but a refusal by the storage ends the process. A faulty leader must not end its followers.
-fn check_memberships(
-    group: &RaftGroup,
-    request: &AppendEntriesRequest<TypeConfig>,
-) -> Result<(), Failure> {
-    let check = |membership: &Membership| group.state_machine().check_membership(membership);
-    let memberships = request.entries.iter().filter_map(|entry| entry.payload.get_membership());
-    memberships.into_iter().try_for_each(|membership| check(&membership)).map_err(|refusal| {
-        tracing::error!(group = %group.id(), %refusal, "entries were refused");
-        Failure::new(ErrorKind::Refused, refusal.to_string())
-    })
 }
 
 fn storage_failure(error: StoreError) -> Failure {
@@ -302,7 +310,7 @@ impl RpcHandler for PeerRpcHandler {
         rx: FrameReceiver,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let Err(failure) = self.handle_append_stream(target, tx, rx).await {
+            if let Err(failure) = self.handle_append_stream(from, target, tx, rx).await {
                 tracing::warn!(peer = %from.name(), %failure, "an append stream ended");
             }
         })
@@ -327,7 +335,7 @@ impl RpcHandler for PeerRpcHandler {
                 }
                 return;
             }
-            match self.handle_snapshot(&target, &mut tx, rx).await {
+            match self.handle_snapshot(from, &target, &mut tx, rx).await {
                 Ok(()) => tx.finish(),
                 Err(failure) => {
                     tracing::warn!(peer = %from.name(), %failure, "a snapshot was not installed");

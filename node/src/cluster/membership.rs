@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::NodeId;
 use bailiwick_core::placement::{self, NodeLocation};
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
 use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId};
@@ -77,8 +77,8 @@ fn caught_up_members(group: &RaftGroup) -> BTreeSet<RaftId> {
 
 /// The members that placement wants.
 struct TargetMembership {
-    voters: BTreeSet<NodeName>,
-    nodes: BTreeMap<NodeName, TargetNode>,
+    voters: BTreeSet<NodeId>,
+    nodes: BTreeMap<NodeId, TargetNode>,
 }
 
 /// A node that should be a member.
@@ -98,7 +98,7 @@ fn target_membership(
 ) -> TargetMembership {
     let members = placement::choose_members(group.id(), &view.sites());
     let hellos = statuses.latest_hellos();
-    let log_version = |name: &NodeName| match *name == own.name {
+    let log_version = |name: &NodeId| match *name == own.node_id() {
         true => Some(own.log_version),
         false => hellos.get(name).map(|(_, hello, _)| log_version_of(hello)),
     };
@@ -122,7 +122,7 @@ fn plan_change(
         return Some(learner);
     }
     // A member that has not registered is not removed. It may only be slow to start.
-    let registered = members.values().all(|member| wanted.nodes.contains_key(&member.name));
+    let registered = members.values().all(|member| wanted.nodes.contains_key(&member.node_id()));
     if !registered {
         return None;
     }
@@ -137,7 +137,7 @@ fn plan_change(
     let gone: BTreeSet<RaftId> = members
         .iter()
         .filter(|(id, member)| {
-            wanted.nodes.get(&member.name).is_some_and(|present| present.raft_id != **id)
+            wanted.nodes.get(&member.node_id()).is_some_and(|present| present.raft_id != **id)
         })
         .map(|(id, _)| *id)
         .filter(|id| !voting.contains(id))
@@ -165,7 +165,7 @@ fn missing_learner(wanted: &TargetMembership, now: &Membership) -> Option<Member
 /// Raises the log's version as soon as every member applies a newer one.
 fn raise_log_version(wanted: &TargetMembership, now: &Membership) -> Option<MembershipChange> {
     let upgraded = now.nodes().map(|(id, member)| {
-        let log_version = wanted.nodes.get(&member.name)?.log_version?;
+        let log_version = wanted.nodes.get(&member.node_id())?.log_version?;
         Some((*id, GroupMember { log_version, ..member.clone() }))
     });
     let upgraded: BTreeMap<RaftId, GroupMember> = upgraded.collect::<Option<_>>()?;
@@ -237,8 +237,8 @@ mod tests {
             site: site(name),
             log_version: Some(LogVersion::NEWEST),
         };
-        let nodes: BTreeMap<NodeName, TargetNode> =
-            nodes.iter().map(|(name, id)| (name.parse().unwrap(), node(name, *id))).collect();
+        let nodes: BTreeMap<NodeId, TargetNode> =
+            nodes.iter().map(|(name, id)| (site(name).node_id(), node(name, *id))).collect();
         TargetMembership { voters: nodes.keys().cloned().collect(), nodes }
     }
 
@@ -324,7 +324,7 @@ mod tests {
         let voters = vec![BTreeSet::from([1, 2])];
         let old = Membership::new(voters, old.collect::<BTreeMap<_, _>>()).unwrap();
         for not_yet in [None, Some(LogVersion::FIRST)] {
-            let name: NodeName = "eu-west-2".parse().unwrap();
+            let name: NodeId = "eu/eu-west-2".parse().unwrap();
             wanted.nodes.get_mut(&name).unwrap().log_version = not_yet;
             assert_eq!(settle(&wanted, old.clone()).0, []);
         }
@@ -333,9 +333,9 @@ mod tests {
         assert_eq!(LogVersion::of_membership(&end), LogVersion::NEWEST);
 
         let mut third = want(&[nodes[0], nodes[1], ("eu-north-1", 3)]);
-        third.voters.remove(&"eu-north-1".parse().unwrap());
+        third.voters.remove(&"eu/eu-north-1".parse().unwrap());
         for (log_version, joins) in [(LogVersion::FIRST, 0), (LogVersion::NEWEST, 1)] {
-            let name: NodeName = "eu-north-1".parse().unwrap();
+            let name: NodeId = "eu/eu-north-1".parse().unwrap();
             third.nodes.get_mut(&name).unwrap().log_version = Some(log_version);
             assert_eq!(settle(&third, end.clone()).0.len(), joins);
         }

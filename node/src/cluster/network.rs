@@ -9,7 +9,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::{GroupId, NodeName};
+use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_net::{AnySender, CallError, FrameReceiver, Mesh, RpcMethod, StreamError};
 use bailiwick_proto::peer::SnapshotHeader;
 use bailiwick_raft::adapter::message_target;
@@ -24,13 +24,14 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::VoteOf};
 use prost::Message as _;
 
 use super::wire::{self, GroupFrame};
+use crate::authority::MessageGate;
 
 /// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
@@ -41,13 +42,19 @@ pub struct PeerNetworkFactory {
     mesh: Arc<Mesh>,
     group: GroupId,
     offload: BlockingExecutor,
+    gate: Arc<MessageGate>,
 }
 
 impl PeerNetworkFactory {
     /// Creates the factory of `group` over `mesh`. Snapshot files are read on `offload`.
     #[must_use]
-    pub fn new(mesh: Arc<Mesh>, group: GroupId, offload: BlockingExecutor) -> Self {
-        Self { mesh, group, offload }
+    pub fn new(
+        mesh: Arc<Mesh>,
+        group: GroupId,
+        offload: BlockingExecutor,
+        gate: Arc<MessageGate>,
+    ) -> Self {
+        Self { mesh, group, offload, gate }
     }
 }
 
@@ -55,8 +62,8 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
     type Network = PeerNetworkClient;
 
     async fn new_client(&mut self, to: RaftId, node: &GroupMember) -> PeerNetworkClient {
-        let Self { mesh, group, offload } = self.clone();
-        PeerNetworkClient { mesh, group, offload, target_id: to, peer: node.name.clone() }
+        let Self { mesh, group, offload, gate } = self.clone();
+        PeerNetworkClient { mesh, group, offload, gate, target_id: to, peer: node.node_id() }
     }
 }
 
@@ -65,9 +72,10 @@ pub struct PeerNetworkClient {
     mesh: Arc<Mesh>,
     group: GroupId,
     offload: BlockingExecutor,
+    gate: Arc<MessageGate>,
     /// The member that this client was made for. Another member may have taken its place under the same name.
     target_id: RaftId,
-    peer: NodeName,
+    peer: NodeId,
 }
 
 /// Wraps any failure of the network as `Unreachable`, so that openraft backs off and tries again.
@@ -80,6 +88,29 @@ fn rpc_error(error: &impl std::fmt::Display) -> RPCError<TypeConfig> {
 }
 
 impl PeerNetworkClient {
+    /// Checks the term of an answer. Raft takes over a higher term from answers too.
+    fn check_term(&self, vote: &VoteOf<TypeConfig>) -> Result<(), Unreachable<TypeConfig>> {
+        self.gate.check_term(&self.group, &self.peer, vote).map_err(|why| unreachable_error(&why))
+    }
+
+    fn check_append_result(&self, result: AppendResult) -> AppendResult {
+        if let Ok(Err(StreamAppendError::HigherVote(vote))) = &result {
+            self.check_term(vote)?;
+        }
+        result
+    }
+
+    async fn request_vote(
+        &self,
+        method: RpcMethod,
+        request: &VoteRequest<TypeConfig>,
+        timeout: Duration,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let answer: VoteResponse<TypeConfig> = self.send_request(method, request, timeout).await?;
+        self.check_term(&answer.vote)?;
+        Ok(answer)
+    }
+
     async fn send_request<Q: Encode, A: Encode>(
         &self,
         method: RpcMethod,
@@ -196,7 +227,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send_request(RpcMethod::Append, &request, option.hard_ttl()).await
+        let answer = self.send_request(RpcMethod::Append, &request, option.hard_ttl()).await?;
+        if let AppendEntriesResponse::HigherVote(vote) = &answer {
+            self.check_term(vote)?;
+        }
+        Ok(answer)
     }
 
     fn stream_append<'s, S>(
@@ -215,8 +250,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
             let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
             let requests = stream::iter([first]).chain(input);
             let sending = run_append_stream((self.group.clone(), self.target_id), requests, sender);
-            let both =
-                stream::select(Box::pin(sending), Box::pin(receive_append_results(receiver)));
+            let results =
+                receive_append_results(receiver).map(move |r| self.check_append_result(r));
+            let both = stream::select(Box::pin(sending), Box::pin(results));
             Ok(Box::pin(both) as BoxStream<'s, AppendResult>)
         })
     }
@@ -226,7 +262,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send_request(RpcMethod::Vote, &request, option.hard_ttl()).await
+        self.request_vote(RpcMethod::Vote, &request, option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -234,7 +270,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send_request(RpcMethod::PreVote, &request, option.hard_ttl()).await
+        self.request_vote(RpcMethod::PreVote, &request, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -246,7 +282,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
             sent = self.send_snapshot(&vote, &snapshot) => {
-                sent.map_err(|error| StreamingError::Unreachable(unreachable_error(&error)))
+                let answer = sent.map_err(|error| unreachable_error(&error))?;
+                self.check_term(&answer.vote)?;
+                Ok(answer)
             }
             closed = cancel => Err(StreamingError::Closed(closed)),
         }

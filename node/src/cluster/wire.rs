@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bailiwick_core::ids::{GroupId, NodeName};
+use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::pinned::{Pinned, clear_for_peer};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::link::AnyLink;
@@ -48,7 +48,7 @@ impl GroupFrame {
 /// Calls a method of `group` at `peer`.
 pub(super) async fn call_peer(
     mesh: &Mesh,
-    peer: &NodeName,
+    peer: &NodeId,
     method: RpcMethod,
     group: &GroupId,
     body: Bytes,
@@ -75,10 +75,10 @@ pub(super) async fn call_peer(
 
 fn placement_error(
     group: &GroupId,
-    peer: &NodeName,
+    peer: &NodeId,
     domain: &bailiwick_core::ids::DomainId,
 ) -> CallError {
-    match check_placement(group, peer.as_str(), domain) {
+    match check_placement(group, peer.name.as_str(), domain) {
         Err(refusal) => refusal.into(),
         // The peer stands in the group's domain, but the link is foreign. So this node stands outside that domain.
         Ok(()) => CallError::Connect(bailiwick_net::ConnectError::Unreachable {
@@ -91,7 +91,7 @@ fn placement_error(
 /// Opens a long-lived stream. A snapshot gets a bulk stream on a connection of its own.
 pub(super) async fn open_stream(
     mesh: &Mesh,
-    peer: &NodeName,
+    peer: &NodeId,
     method: RpcMethod,
     group: &GroupId,
 ) -> Result<(AnySender, FrameReceiver), CallError> {

@@ -1,30 +1,33 @@
 //! The state machine of the control group.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bailiwick_core::ids::DomainId;
-use bailiwick_core::placement::NodeLocation;
-use bailiwick_core::policy::PackFile;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::GroupId;
+use bailiwick_ledger::{Ledger, LedgerRefusal};
+use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{
-    ControlCommand, ControlOutcome, ControlRow, PutDomain, PutPack, SetClusterVersion,
+    ControlCommand, ControlOutcome, ControlRow, DomainStatement, SetClusterVersion, StatementBody,
 };
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
 };
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::state::{ControlState, ControlView, node_record_from_proto};
+use super::state::ControlState;
+use super::unsigned::{self, WrittenRow};
 use super::{learning, privacy};
+use crate::authority::{RefusalCounters, RefusalKind, open_proven_command};
 
 /// The version of the control group's commands and rows.
 pub const FORMAT: u32 = 1;
-/// The most users groups that one domain may have.
-const USERS_GROUPS_MAX: u32 = 256;
 
-/// The kinds of row, identified by the first byte of the key.
+/// The kinds of row, identified by the first byte of the key. `k` is for the keys of proofs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ControlKey<'a> {
     /// `p` + pack + 0 + version
@@ -33,6 +36,8 @@ pub(super) enum ControlKey<'a> {
     Node(&'a str),
     /// `d` + domain
     Domain(&'a str),
+    /// `s` + position: an entry of the ledger. After the first one, the three kinds above no longer change.
+    Entry(u64),
     /// `v`
     ClusterVersion,
     /// `l`: the latest training run
@@ -51,6 +56,7 @@ impl ControlKey<'_> {
             }
             Self::Node(name) => [b"n", name.as_bytes()].concat(),
             Self::Domain(domain) => [b"d", domain.as_bytes()].concat(),
+            Self::Entry(position) => [b"s".as_slice(), &position.to_be_bytes()].concat(),
             Self::ClusterVersion => b"v".to_vec(),
             Self::Learning => b"l".to_vec(),
             Self::Models => b"m".to_vec(),
@@ -62,60 +68,104 @@ impl ControlKey<'_> {
 /// The state machine of the `control` group.
 pub struct ControlMachine {
     state: Arc<ControlState>,
+    refusals: Arc<RefusalCounters>,
+    /// The ledger with the commands of the present batch. Readers get it once the batch is written.
+    ledger: Mutex<Arc<Ledger>>,
+}
+
+fn refused_failure(why: impl ToString) -> Failure {
+    Failure::new(ErrorKind::Refused, why.to_string())
 }
 
 impl ControlMachine {
     /// Creates a machine that keeps `state` up to date.
     #[must_use]
-    pub fn new(state: Arc<ControlState>) -> Self {
-        Self { state }
+    pub fn new(state: Arc<ControlState>, refusals: Arc<RefusalCounters>) -> Self {
+        Self { state, refusals, ledger: Mutex::default() }
     }
-}
 
-/// Checks whether a node whose certificate names `site` may propose `command`. A node may register only itself,
-/// and change only its own domain and the packs of that domain. Any node may change packs of domains without
-/// nodes.
-///
-/// # Errors
-/// The reason of the refusal, in words.
-pub fn check_control_proposal(
-    site: &NodeLocation,
-    command: &ControlCommand,
-    view: &ControlView,
-) -> Result<(), String> {
-    let own = |what: &str, found: &str| match found == site.domain.as_str() {
-        true => Ok(()),
-        false => Err(format!(
-            "{} stands in {} and may not change {what} of {found}",
-            site.name, site.domain
-        )),
-    };
-    match &command.change {
-        Some(Command::RegisterNode(node)) => {
-            let same = node_record_from_proto(node).is_some_and(|record| record.site == *site);
-            same.then_some(()).ok_or_else(|| format!("{} may register only itself", site.name))
+    fn lock_ledger(&self) -> MutexGuard<'_, Arc<Ledger>> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A leader could lower the log's version, so the first statement ends the unsigned time for good.
+    fn needs_signatures(&self, at: CommandPosition) -> bool {
+        at.log_version >= LogVersion::FOURTH || self.lock_ledger().position() > 0
+    }
+
+    fn refuse(&self, at: CommandPosition, why: LedgerRefusal) -> Failure {
+        self.refusals.record(
+            RefusalKind::Command,
+            &GroupId::Control,
+            &format!("entry {}", at.index),
+            &why,
+        );
+        why.into()
+    }
+
+    fn apply_command(
+        &self,
+        at: CommandPosition,
+        bytes: &[u8],
+        view: &mut StateView<'_>,
+    ) -> Result<(), Failure> {
+        let decode = |bytes, view: &StateView<'_>| {
+            let decoded = decode_control_command(bytes);
+            decoded.inspect_err(|error| error.halt_if_newer(at, view)).map_err(refused_failure)
+        };
+        match decode(bytes, view)? {
+            (Command::Statement(statement), _) => self.apply_statement(at, &statement, view),
+            (Command::PutPack(pack), _) => {
+                self.apply_unsigned(at, || unsigned::put_pack(pack, view))
+            }
+            (Command::RegisterNode(node), _) => {
+                self.apply_unsigned(at, || unsigned::put_node(node, view))
+            }
+            (Command::PutDomain(domain), _) => {
+                self.apply_unsigned(at, || unsigned::put_domain(domain, view))
+            }
+            (_, at_ms) => {
+                let signed = open_proven_command(&GroupId::Control, at, bytes, view);
+                let (change, _) = decode(signed.map_err(|why| self.refuse(at, why))?, view)?;
+                apply_proven_change(change, at_ms, view).map_err(refused_failure)
+            }
         }
-        Some(Command::PutDomain(domain)) => own("the record", &domain.domain),
-        Some(Command::PutPack(pack)) => match pack_domain(&pack.source) {
-            Some(domain) if view.domains.contains_key(&domain) => own("a pack", domain.as_str()),
-            _ => Ok(()),
-        },
-        // The coordinator runs on the group's leader, so no other node needs to propose for it.
-        Some(
-            Command::NoteLearning(_)
-            | Command::NoteCheckpoint(_)
-            | Command::ActivateModel(_)
-            | Command::SpendPrivacy(_),
-        ) => Err(format!("{} does not coordinate the run", site.name)),
-        Some(
-            Command::SetClusterVersion(_) | Command::StartLearning(_) | Command::RollBackModel(_),
-        )
-        | None => Ok(()),
     }
-}
 
-fn pack_domain(source: &str) -> Option<DomainId> {
-    PackFile::parse(source).ok().and_then(|file| file.domain().cloned())
+    fn apply_unsigned(
+        &self,
+        at: CommandPosition,
+        write: impl FnOnce() -> WrittenRow,
+    ) -> Result<(), Failure> {
+        if self.needs_signatures(at) && !is_planted(Mutant::BelieveLeader) {
+            return Err(self.refuse(at, LedgerRefusal::Unsigned));
+        }
+        let (key, row) = write().map_err(refused_failure)?;
+        Arc::make_mut(&mut self.lock_ledger()).record_unsigned(&key, &row);
+        Ok(())
+    }
+
+    fn apply_statement(
+        &self,
+        at: CommandPosition,
+        statement: &DomainStatement,
+        view: &mut StateView<'_>,
+    ) -> Result<(), Failure> {
+        if !self.needs_signatures(at) {
+            return Err(refused_failure("statements count once all nodes are upgraded"));
+        }
+        let mut ledger = self.lock_ledger();
+        let entry = match ledger.judge(statement) {
+            Ok(entry) => entry,
+            Err(LedgerRefusal::AlreadyStated) => return Ok(()),
+            Err(why) => return Err(self.refuse(at, why)),
+        };
+        let key = ControlKey::Entry(ledger.position() + 1);
+        put_row(view, key, Row::Entry(entry.clone())).map_err(refused_failure)?;
+        Ok(Arc::make_mut(&mut ledger)
+            .record(entry)
+            .inspect_err(|why| view.halt(why.to_string()))?)
+    }
 }
 
 pub(super) fn put_row(
@@ -125,42 +175,6 @@ pub(super) fn put_row(
 ) -> Result<(), String> {
     let row = ControlRow { format: FORMAT, row: Some(row) };
     view.put(&key.to_bytes(), row.encode_to_vec()).map_err(|refusal| refusal.to_string())
-}
-
-fn put_pack(pack: PutPack, view: &mut StateView<'_>) -> Result<(), String> {
-    // The pack was checked before it was proposed. It is checked again, because one bad row must not stop every
-    // region.
-    let file = PackFile::parse(&pack.source).map_err(|errors| errors.to_string())?;
-    let key = ControlKey::Pack(file.pack().as_str(), file.version());
-    match view.get(&key.to_bytes()).and_then(|row| ControlRow::decode(row).ok()) {
-        Some(ControlRow { row: Some(Row::Pack(stored)), .. }) if stored.source == pack.source => {
-            Ok(())
-        }
-        Some(_) => {
-            Err(format!("{} version {} is there with other content", file.pack(), file.version()))
-        }
-        None => put_row(view, key, Row::Pack(pack)),
-    }
-}
-
-fn put_domain(domain: PutDomain, view: &mut StateView<'_>) -> Result<(), String> {
-    DomainId::new(domain.domain.as_str()).map_err(|error| error.to_string())?;
-    if domain.users_groups == 0 || domain.users_groups > USERS_GROUPS_MAX {
-        return Err(format!(
-            "a domain has 1 to {USERS_GROUPS_MAX} users groups, not {}",
-            domain.users_groups
-        ));
-    }
-    let name = domain.domain.clone();
-    let key = ControlKey::Domain(&name);
-    match view.get(&key.to_bytes()).and_then(|row| ControlRow::decode(row).ok()) {
-        Some(ControlRow { row: Some(Row::Domain(stored)), .. })
-            if stored.users_groups != domain.users_groups =>
-        {
-            Err(format!("{name} has {} users groups; their number is fixed", stored.users_groups))
-        }
-        _ => put_row(view, key, Row::Domain(domain)),
-    }
 }
 
 fn put_cluster_version(
@@ -187,19 +201,25 @@ fn put_cluster_version(
 pub fn decode_control_command(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> {
     let command = ControlCommand::decode(bytes).map_err(|_| CommandDecodeError::Malformed)?;
     // A change that this build does not know is decoded as none.
-    let change = command.change.filter(|_| command.format <= FORMAT);
+    let is_known = |change: &Command| match change {
+        Command::Statement(statement) => !StatementBody::decode(statement.body.as_slice())
+            .is_ok_and(|body| body.content.is_none()),
+        _ => true,
+    };
+    let change = command.change.filter(|change| command.format <= FORMAT && is_known(change));
     Ok((change.ok_or(CommandDecodeError::Newer)?, command.at_ms))
 }
 
-fn apply_change(change: Command, at_ms: i64, view: &mut StateView<'_>) -> Result<(), String> {
+fn apply_proven_change(
+    change: Command,
+    at_ms: i64,
+    view: &mut StateView<'_>,
+) -> Result<(), String> {
     match change {
-        Command::PutPack(pack) => put_pack(pack, view),
-        Command::RegisterNode(node) => {
-            node_record_from_proto(&node).ok_or("the node's record is not well-formed")?;
-            let name = node.name.clone();
-            put_row(view, ControlKey::Node(&name), Row::Node(node))
-        }
-        Command::PutDomain(domain) => put_domain(domain, view),
+        Command::Statement(_)
+        | Command::PutPack(_)
+        | Command::RegisterNode(_)
+        | Command::PutDomain(_) => Err("a proof does not allow this".into()),
         Command::SetClusterVersion(version) => put_cluster_version(version, view),
         Command::StartLearning(start) => learning::start_run(start, at_ms, view),
         Command::NoteLearning(note) => learning::record_progress(note, at_ms, view),
@@ -212,20 +232,17 @@ fn apply_change(change: Command, at_ms: i64, view: &mut StateView<'_>) -> Result
 
 impl StateMachine for ControlMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
-        let outcome = match decode_control_command(command) {
-            Ok((change, at_ms)) => apply_change(change, at_ms, view),
-            Err(error) => {
-                error.halt_if_newer(at, view);
-                Err(error.to_string())
-            }
-        };
-        ControlOutcome { refused: outcome.err().unwrap_or_default() }.encode_to_vec()
+        let refusal = self.apply_command(at, command, view).err();
+        let outcome =
+            refusal.map(|why| ControlOutcome { kind: why.kind.to_string(), refused: why.message });
+        outcome.unwrap_or_default().encode_to_vec()
     }
 
     fn on_applied(&self, change: StateChange<'_>, applied: u64) -> Result<(), StoreError> {
+        let mut ledger = self.lock_ledger();
         match change {
-            StateChange::Batch(rows) => self.state.apply_changes(rows, applied),
-            StateChange::FullReload(reader) => self.state.reload(reader, applied)?,
+            StateChange::Batch(rows) => self.state.apply_changes(rows, &ledger, applied),
+            StateChange::FullReload(reader) => *ledger = self.state.reload(reader, applied)?,
         }
         Ok(())
     }

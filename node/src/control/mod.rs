@@ -1,12 +1,20 @@
 //! The state machine of the `control` group, which every node replicates. It holds packs, nodes, domains,
 //! versions, training runs and models. This state is small, and kept apart from items and users.
 
+mod client;
 mod learning;
 mod machine;
 mod privacy;
+mod proposal;
+mod snapshot_audit;
 mod state;
+mod unsigned;
 
+pub use bailiwick_ledger::{DomainRecord, NodeRecord};
+pub use client::ControlClient;
 pub use learning::{OptionOutOfBounds, check_options};
-pub use machine::{ControlMachine, FORMAT, check_control_proposal, decode_control_command};
+pub use machine::{ControlMachine, FORMAT, decode_control_command};
 pub use privacy::{cost_of_run, recent_privacy_costs, total_privacy_cost};
-pub use state::{ControlState, ControlView, DomainRecord, NodeRecord};
+pub(crate) use proposal::check_control_proposal;
+pub(crate) use snapshot_audit::SnapshotAudit;
+pub use state::{ControlState, ControlView};

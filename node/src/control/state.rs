@@ -1,53 +1,33 @@
 //! The cluster's state as a node knows it. It is derived from the control group's rows.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use bailiwick_core::ids::{DomainId, GroupId, NodeName};
+use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_core::policy::{PackFile, PackSet, PackSource};
+use bailiwick_core::policy::PackSet;
+use bailiwick_ledger::{DomainRecord, Ledger, NodeRecord};
 use bailiwick_proto::store::control_row::Row;
-use bailiwick_proto::store::{ControlRow, LearningRun, Models, PrivacyLedger, RegisterNode};
+use bailiwick_proto::store::{ControlRow, LearningRun, Models, PrivacyLedger};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
 use prost::Message as _;
 
+use crate::authority::KEY_ROW_PREFIX;
+
 /// The number of rows read at a time.
 const ROWS_PER_PAGE: usize = 500;
-
-/// A node of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeRecord {
-    /// The node's name, domain and region.
-    pub site: NodeLocation,
-    /// The node's Raft id in every group. A wiped node gets a new one.
-    pub raft_id: u64,
-    /// The address that peers use.
-    pub peer_address: SocketAddr,
-    /// The address that routers use.
-    pub edge_address: SocketAddr,
-}
-
-/// A residency domain.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DomainRecord {
-    /// The number of users groups, which is fixed.
-    pub users_groups: u16,
-    /// The public URL of the domain's routers, if it has any.
-    pub edge_url: Option<String>,
-}
 
 /// The cluster's state at one moment.
 #[derive(Debug, Clone)]
 pub struct ControlView {
     /// The packs in force.
     pub packs: Arc<PackSet>,
-    /// The packs as they were submitted.
-    pub pack_sources: BTreeMap<Vec<u8>, String>,
-    /// Nodes by name.
-    pub nodes: BTreeMap<NodeName, NodeRecord>,
+    /// The signed statements. The packs, nodes and domains here follow from them.
+    pub ledger: Arc<Ledger>,
+    /// Nodes by domain and name.
+    pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Domains by name.
     pub domains: BTreeMap<DomainId, DomainRecord>,
     /// The version of the encodings that every node may use.
@@ -68,7 +48,7 @@ impl Default for ControlView {
     fn default() -> Self {
         Self {
             packs: Arc::new(PackSet::empty()),
-            pack_sources: BTreeMap::new(),
+            ledger: Arc::default(),
             nodes: BTreeMap::new(),
             domains: BTreeMap::new(),
             cluster_version: 0,
@@ -109,89 +89,80 @@ impl ControlState {
         self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Reads the view again from the group's rows. After an error, the view is as before.
-    pub(super) fn reload(&self, reader: &StateReader, applied: u64) -> Result<(), StoreError> {
+    /// Reads the view again from the group's rows, and returns its ledger. After an error, the view is as before.
+    pub(super) fn reload(
+        &self,
+        reader: &StateReader,
+        applied: u64,
+    ) -> Result<Arc<Ledger>, StoreError> {
         let mut fresh = ControlView { applied_index: applied, ..ControlView::default() };
-        let mut after: Option<Bytes> = None;
+        let (mut ledger, mut after) = (Ledger::default(), None::<Bytes>);
         loop {
             let page = reader.scan_prefix(&[], after.as_deref(), ROWS_PER_PAGE)?;
             let Some(last) = page.last() else { break };
             after = Some(last.key.clone());
-            page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));
+            // The keys of unsigned rows sort before those of entries.
+            for row in &page {
+                match decode_row(&row.key, &row.value) {
+                    Some(Row::Entry(entry)) => ledger
+                        .record(entry)
+                        .map_err(|why| StoreError::Halted { why: why.to_string() })?,
+                    Some(other) => {
+                        ledger.record_unsigned(&row.key, &other);
+                        fresh.apply_row(other);
+                    }
+                    None => {}
+                }
+            }
         }
-        fresh.compile_packs();
+        let ledger = Arc::new(ledger);
+        fresh.adopt_ledger(&ledger);
         *self.view.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(fresh);
-        Ok(())
+        Ok(ledger)
     }
 
-    pub(super) fn apply_changes(&self, changed: &[(Bytes, Option<Bytes>)], applied: u64) {
+    pub(super) fn apply_changes(
+        &self,
+        changed: &[(Bytes, Option<Bytes>)],
+        ledger: &Arc<Ledger>,
+        applied: u64,
+    ) {
         let mut next = ControlView::clone(&self.view());
         next.applied_index = applied;
-        changed.iter().for_each(|(key, value)| next.apply_row(key, value.as_ref()));
-        if changed.iter().any(|(key, _)| key.first() == Some(&b'p')) {
-            next.compile_packs();
+        // Rows of the control group are never deleted, only replaced.
+        let rows = changed.iter().filter_map(|(key, value)| decode_row(key, value.as_ref()?));
+        rows.for_each(|row| next.apply_row(row));
+        if !Arc::ptr_eq(&next.ledger, ledger) {
+            next.adopt_ledger(ledger);
         }
         *self.view.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
     }
 }
 
+/// Decodes a row. The keys of proofs are bare bytes, and no row in this sense.
+pub(super) fn decode_row(key: &[u8], value: &[u8]) -> Option<Row> {
+    ControlRow::decode(value).ok().filter(|_| !key.starts_with(KEY_ROW_PREFIX))?.row
+}
+
 impl ControlView {
-    fn apply_row(&mut self, key: &[u8], value: Option<&Bytes>) {
-        // Rows of the control group are never deleted, only replaced.
-        let Some(row) = value.and_then(|v| ControlRow::decode(v.clone()).ok()) else { return };
-        match row.row {
-            Some(Row::Pack(pack)) => {
-                self.pack_sources.insert(key.to_vec(), pack.source);
-            }
-            Some(Row::Node(node)) => {
-                if let Some(record) = node_record_from_proto(&node) {
-                    self.nodes.insert(record.site.name.clone(), record);
-                }
-            }
-            Some(Row::Domain(domain)) => {
-                if let Ok(name) = DomainId::new(domain.domain) {
-                    let users_groups = u16::try_from(domain.users_groups).unwrap_or_default();
-                    let edge = Some(domain.edge).filter(|edge| !edge.is_empty());
-                    self.domains.insert(name, DomainRecord { users_groups, edge_url: edge });
-                }
-            }
-            Some(Row::ClusterVersion(version)) => {
+    fn apply_row(&mut self, row: Row) {
+        match row {
+            Row::ClusterVersion(version) => {
                 self.cluster_version = version.version;
                 self.cluster_id = version.cluster_id;
             }
-            Some(Row::Learning(run)) => self.training_run = Some(run),
-            Some(Row::Models(models)) => self.models = models,
-            Some(Row::Privacy(ledger)) => self.privacy_ledger = ledger,
-            None => {}
+            Row::Learning(run) => self.training_run = Some(run),
+            Row::Models(models) => self.models = models,
+            Row::Privacy(ledger) => self.privacy_ledger = ledger,
+            Row::Pack(_) | Row::Node(_) | Row::Domain(_) | Row::Entry(_) => {}
         }
     }
 
-    /// Compiles the packs that this version can read. An unreadable pack counts as STRICT, and the others stay
-    /// in force.
-    fn compile_packs(&mut self) {
-        let candidates =
-            self.pack_sources.values().filter_map(|source| match PackFile::parse(source) {
-                Ok(file) => Some(PackSource::Read(Arc::new(file))),
-                Err(_) => PackFile::guess_id(source).map(PackSource::Unreadable),
-            });
-        let (packs, faults) = PackSet::compile_lenient(candidates);
-        faults.iter().for_each(|fault| tracing::error!(%fault, "a pack counts as STRICT"));
-        self.packs = Arc::new(packs);
+    fn adopt_ledger(&mut self, ledger: &Arc<Ledger>) {
+        self.packs = Arc::new(ledger.law_in_force());
+        (self.nodes, self.domains) = (ledger.nodes().clone(), ledger.domains().clone());
+        self.ledger = Arc::clone(ledger);
     }
-}
-
-/// Returns the record of a node's registration, or `None` if a field is not well-formed.
-pub(super) fn node_record_from_proto(node: &RegisterNode) -> Option<NodeRecord> {
-    Some(NodeRecord {
-        site: NodeLocation {
-            name: NodeName::new(node.name.as_str()).ok()?,
-            domain: DomainId::new(node.domain.as_str()).ok()?,
-            region: node.region.parse().ok()?,
-        },
-        raft_id: Some(node.raft_id).filter(|id| *id != 0)?,
-        peer_address: node.peer_address.parse().ok()?,
-        edge_address: node.edge_address.parse().ok()?,
-    })
 }
 
 #[cfg(test)]

@@ -28,6 +28,8 @@ pub const GENERATION_METHOD_ID: u8 = 9;
 
 /// Keeps a node's item index in step with the cluster.
 pub struct IndexSync {
+    /// Signs the command that publishes a generation.
+    pub signer: Arc<bailiwick_ledger::DomainSigner>,
     /// Transfers files between nodes.
     pub blob_transfer: Arc<BlobTransfer>,
     /// The Raft groups that run on this node.

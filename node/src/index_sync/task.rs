@@ -7,6 +7,7 @@ use std::time::Duration;
 use bailiwick_ann::{AnnError, LiveIndex, MergeReport};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeName};
+use bailiwick_ledger::DomainSigner;
 use bailiwick_net::TaskSupervisor;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
@@ -277,12 +278,12 @@ impl IndexSync {
                 &writing,
                 &merged,
                 &this.blob_store,
-                &this.blob_transfer.own_name,
+                &this.blob_transfer.own_node.name,
             )
         });
         let manifest = written.join().await.map_err(|_| GenerationError::TaskFailed)??;
         let sha256 = manifest.sha256.clone();
-        let proposed = propose_generation(group, manifest).await;
+        let proposed = propose_generation(group, &self.signer, manifest).await;
         // If it is unknown whether the generation was published, the file stays until another one is published.
         if proposed.as_ref().is_err_and(|failure| failure.kind != ErrorKind::Uncertain) {
             self.blob_store.remove(&sha256)?;
@@ -300,12 +301,14 @@ fn merge_and_tune(index: &LiveIndex) -> Result<MergeReport, AnnError> {
 
 async fn propose_generation(
     group: &RaftGroup,
+    signer: &DomainSigner,
     manifest: GenerationManifest,
 ) -> Result<(), Failure> {
     let naming = NameGeneration { generation: Some(manifest) };
     let change = Some(Change::NameGeneration(naming));
     let command = CatalogCommand { format: FORMAT, at_ms: 0, change };
-    let done = group.propose_locally(command.encode_to_vec().into(), PUBLISH_TIMEOUT).await?;
+    let command = signer.add_proof(group.id(), command.encode_to_vec(), "the builder of the index");
+    let done = group.propose_locally(command.into(), PUBLISH_TIMEOUT).await?;
     let outcome = CatalogOutcome::decode(done.outcome);
     match outcome
         .map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?

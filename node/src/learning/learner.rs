@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
@@ -20,7 +20,7 @@ use super::{NeighborListPositions, RetrainingSchedule, UpdateCounter};
 use crate::blobs::BlobTransfer;
 use crate::catalog::ItemCatalog;
 use crate::cluster::RaftGroups;
-use crate::control::ControlState;
+use crate::control::{ControlClient, ControlState};
 use crate::environment::Clock;
 use crate::learning::participant::users::UserShardReader;
 use crate::models::ModelStore;
@@ -62,10 +62,12 @@ pub struct KeyOffers(Mutex<KeysBySession>);
 
 /// The node's federated-learning service.
 pub struct FederatedLearning {
-    /// Name of the node, as in its certificate.
-    pub name: NodeName,
+    /// The node, as its certificate names it.
+    pub node: NodeId,
     /// Domain of the node.
     pub local_domain: LocalDomain,
+    /// Proposes the commands about runs and models.
+    pub control_client: Arc<ControlClient>,
     /// Connections to peers.
     pub mesh: Arc<Mesh>,
     /// State of the control group: runs, models, nodes and domains.
@@ -149,7 +151,7 @@ impl FederatedLearning {
             .training_run
             .as_ref()
             .is_some_and(|current| current.run == run && current.phase() == LearningPhase::Running);
-        let leads = control.leader().is_some_and(|(_, leader)| leader == *from.name());
+        let leads = control.leader().is_some_and(|(_, leader)| leader == from.node_id());
         match running && leads {
             true => Ok(()),
             false => Err(Failure::new(
@@ -205,7 +207,7 @@ impl FederatedLearning {
         &self,
         session: SessionId,
         domain: &DomainId,
-        node: &NodeName,
+        node: &NodeId,
     ) -> Result<Vec<u8>, Failure> {
         let link = self.mesh.get_or_dial(node).await;
         let link = link.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
@@ -227,8 +229,8 @@ impl FederatedLearning {
     }
 
     /// The hash of the model that a node serves. `None` if it serves none or does not answer.
-    pub async fn fetch_served_hash(&self, node: &NodeName) -> Option<Vec<u8>> {
-        if *node == self.name {
+    pub async fn fetch_served_hash(&self, node: &NodeId) -> Option<Vec<u8>> {
+        if *node == self.node {
             return self.models.served_hash();
         }
         let link = self.mesh.get_or_dial(node).await.ok()?;

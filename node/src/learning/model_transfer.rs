@@ -53,7 +53,7 @@ impl FederatedLearning {
         let manifest = ModelManifest { sha256, length, ..ModelManifest::default() };
         let content = model_blob_id(&manifest).map_err(|error| broken_failure(&error))?;
         self.blob_transfer
-            .fetch_from_node(from.name(), MODEL_METHOD_ID, content, self.models.blob_store())
+            .fetch_from_node(&from.node_id(), MODEL_METHOD_ID, content, self.models.blob_store())
             .await?;
         self.validate_fetched_model(manifest.clone()).await?;
         Ok(RpcReply::exported(&Serving { sha256: manifest.sha256 }))
@@ -74,7 +74,7 @@ impl FederatedLearning {
             sha256: manifest.sha256.clone(),
             length: manifest.length,
         };
-        let offers = view.nodes.keys().filter(|name| **name != self.name).map(|name| async {
+        let offers = view.nodes.keys().filter(|name| **name != self.node).map(|name| async {
             let link =
                 self.mesh.get_or_dial(name).await.map_err(|error| unavailable_failure(&error))?;
             let target = RpcTarget::without_group(RpcMethod::Custom(MODEL_OFFER_METHOD_ID));

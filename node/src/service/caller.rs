@@ -68,6 +68,12 @@ impl VerifiedCaller {
         self.verified.as_ref().ok_or_else(missing)
     }
 
+    /// Says who gave the caller a scope, for the proof of a command. All domains read it, so it names no user.
+    pub(super) fn describe_grant(&self, scope: TokenScope) -> Result<String, Failure> {
+        let VerifiedToken { issuer, app, .. } = self.require_scope(scope)?;
+        Ok(format!("{issuer} gave {scope} to the app {}", app.azp))
+    }
+
     /// Returns the token if it allows `scope`.
     pub(super) fn require_scope(&self, scope: TokenScope) -> Result<&VerifiedToken, Failure> {
         let verified = self.require_token()?;
@@ -83,8 +89,17 @@ impl ServiceContext {
         &self,
         request: Request<T>,
     ) -> Result<(VerifiedCaller, T), Failure> {
+        self.accept_for_method(T::METHOD, request)
+    }
+
+    /// Does the same for a message that several methods take.
+    pub(super) fn accept_for_method<T>(
+        &self,
+        method: &str,
+        request: Request<T>,
+    ) -> Result<(VerifiedCaller, T), Failure> {
         let caller = self.verify_caller(read_caller(request.metadata())?)?;
-        check_access(AccessRule::of_method(T::METHOD), caller.verified.as_ref())?;
+        check_access(AccessRule::of_method(method), caller.verified.as_ref())?;
         Ok((caller, request.into_inner()))
     }
 

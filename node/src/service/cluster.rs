@@ -3,9 +3,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::limits;
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::Mesh;
@@ -42,6 +43,8 @@ pub struct ClusterService {
     pub(crate) peer_statuses: Arc<PeerStatuses>,
     pub(crate) groups: RaftGroups,
     pub(crate) control: Arc<ControlState>,
+    /// True once the node has offered the cluster the packs of its `policies_dir`.
+    pub(crate) has_stated_packs: AtomicBool,
 }
 
 #[tonic::async_trait]
@@ -81,9 +84,10 @@ impl Node for ClusterService {
 
 impl ClusterService {
     /// Whether a node is this one, or was heard of lately.
-    fn is_reachable(&self, node: &NodeName) -> bool {
+    fn is_reachable(&self, node: &NodeId) -> bool {
         let heard = self.mesh.last_heard(node);
-        *node == self.context.identity.name || heard.is_some_and(|at| at.elapsed() < SILENCE_MAX)
+        *node == self.context.identity.node_id()
+            || heard.is_some_and(|at| at.elapsed() < SILENCE_MAX)
     }
 
     fn topology(&self, call: &edge::GetTopologyCall) -> edge::Topology {
@@ -94,17 +98,27 @@ impl ClusterService {
             domain: node.site.domain.to_string(),
             region: node.site.region.to_string(),
             address: node.edge_address.to_string(),
-            reachable: self.is_reachable(&node.site.name),
+            reachable: self.is_reachable(&node.site.node_id()),
         });
-        let known = call.known_version == view.applied_index;
-        edge::Topology {
+        let mut topology = edge::Topology {
             version: view.applied_index,
-            packs: if known { Vec::new() } else { view.pack_sources.values().cloned().collect() },
             nodes: nodes.collect(),
             edges: edge_urls(&view),
             users_groups: users_groups(&view),
             lease_ms: u64::try_from(lease.as_millis()).unwrap_or(u64::MAX),
+            ..edge::Topology::default()
+        };
+        if call.known_version != view.applied_index {
+            // For an older router, a pack that it can't read would make the whole place STRICT.
+            topology.packs = view.ledger.pack_sources(call.pack_schema.max(1));
+            let today = self.context.now().utc_date().unwrap_or_default();
+            topology.public_drafts = view.ledger.report_public_drafts(self.context.domain(), today);
+            let holding =
+                view.ledger.report_suspensions().into_iter().filter(|s| s.state != "lifted");
+            topology.suspensions =
+                holding.map(|s| v1::PolicySuspension { by: None, ..s }).collect();
         }
+        topology
     }
 
     /// The reasons why this node is not ready, in words.
@@ -117,8 +131,11 @@ impl ClusterService {
             .map(|group| format!("group {} has not caught up", group.id()))
             .collect();
         let view = self.control.view();
-        if !view.nodes.contains_key(&self.context.identity.name) {
+        if !view.nodes.contains_key(&self.context.identity.node_id()) {
             reasons.push("this node is not registered".into());
+        }
+        if !self.has_stated_packs.load(Ordering::Relaxed) {
+            reasons.push("this node has not stated its packs yet".into());
         }
         if view.packs.packs().next().is_none() {
             reasons.push("no policy pack is known".into());
@@ -154,22 +171,24 @@ impl ClusterService {
             }],
             groups: self.groups.iter().map(|group| group_status(group)).collect(),
             placement_violations: self.placement_violations(),
+            warnings: Vec::new(),
         }
     }
 
     async fn cluster_status(&self) -> v1::ClusterStatus {
         let view = self.control.view();
-        let others = view.nodes.keys().filter(|node| **node != self.context.identity.name);
+        let others = view.nodes.keys().filter(|node| **node != self.context.identity.node_id());
         let fetched = join_all(others.map(|node| self.fetch_status(node))).await;
         let mut answers: BTreeMap<_, _> = fetched.into_iter().flatten().collect();
-        answers.insert(self.context.identity.name.clone(), self.local_status());
+        answers.insert(self.context.identity.node_id(), self.local_status());
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
         let domains = domains.collect();
-        v1::ClusterStatus { domains, ..merge_statuses(answers.into_values()) }
+        let warnings = view.ledger.list_warnings(self.context.now());
+        v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.into_values()) }
     }
 
     /// The status that another node reports, or `None` if it does not answer.
-    async fn fetch_status(&self, node: &NodeName) -> Option<(NodeName, v1::ClusterStatus)> {
+    async fn fetch_status(&self, node: &NodeId) -> Option<(NodeId, v1::ClusterStatus)> {
         if !self.is_reachable(node) {
             return None;
         }
@@ -182,11 +201,11 @@ impl ClusterService {
         &self,
         view: &ControlView,
         domain: &DomainId,
-        answers: &BTreeMap<NodeName, v1::ClusterStatus>,
+        answers: &BTreeMap<NodeId, v1::ClusterStatus>,
     ) -> v1::DomainStatus {
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
         let status = |node: &crate::control::NodeRecord| {
-            let name = &node.site.name;
+            let name = &node.site.node_id();
             node_status(name, node.site.region.as_str(), self.is_reachable(name), answers.get(name))
         };
         v1::DomainStatus {
@@ -216,7 +235,7 @@ impl ClusterService {
 /// The state of a node by its own answer. Nodes of version 0.1 do not name themselves in it: they
 /// count as ready when they answer.
 fn node_status(
-    name: &NodeName,
+    node: &NodeId,
     region: &str,
     reachable: bool,
     answer: Option<&v1::ClusterStatus>,
@@ -227,7 +246,13 @@ fn node_status(
         (Some(_), None) => (true, Vec::new()),
         (None, None) => (false, vec!["it does not answer".to_owned()]),
     };
-    v1::NodeStatus { node: name.to_string(), region: region.to_owned(), reachable, ready, pending }
+    v1::NodeStatus {
+        node: node.name.to_string(),
+        region: region.to_owned(),
+        reachable,
+        ready,
+        pending,
+    }
 }
 
 /// One status of what nodes say of their own groups. The newest term knows the leader and the members;
@@ -258,7 +283,11 @@ fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
         std::mem::swap(known, &mut told);
     }
     for member in &mut known.members {
-        let same = told.members.iter().find(|other| other.node == member.node);
+        // Release `be7b9ea` names no domain.
+        let is_same_domain =
+            |other: &v1::MemberStatus| other.domain.iter().zip(&member.domain).all(|(a, b)| a == b);
+        let same =
+            told.members.iter().find(|other| other.node == member.node && is_same_domain(other));
         member.applied = member.applied.max(same.and_then(|other| other.applied));
     }
 }
@@ -284,12 +313,13 @@ fn group_status(group: &RaftGroup) -> v1::GroupStatus {
     };
     let members = membership.nodes().map(|(id, member)| v1::MemberStatus {
         node: member.name.to_string(),
+        domain: Some(member.domain.to_string()),
         role: if voters.contains(id) { "voter" } else { "learner" }.into(),
         applied: applied(id),
     });
     v1::GroupStatus {
         group: group.id().to_string(),
-        leader: group.leader().map(|(_, name)| name.to_string()),
+        leader: group.leader().map(|(_, node)| node.name.to_string()),
         term: metrics.current_term,
         members: members.collect(),
     }
@@ -302,6 +332,7 @@ mod tests {
     fn told(term: u64, leader: Option<&str>, members: &[(&str, Option<u64>)]) -> v1::ClusterStatus {
         let member = |(node, applied): &(&str, Option<u64>)| v1::MemberStatus {
             node: (*node).into(),
+            domain: None,
             role: "voter".into(),
             applied: *applied,
         };
@@ -316,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_node_is_ready_when_it_says_so() {
-        let name: NodeName = "a".parse().unwrap();
+        let name: NodeId = "eu/a".parse().unwrap();
         let state = |answer: Option<&v1::ClusterStatus>| {
             let status = node_status(&name, "r", true, answer);
             (status.ready, status.pending)

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{NodeName, UnixMillis};
+use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_net::Mesh;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
@@ -183,7 +183,7 @@ impl ErasureService {
             async move {
                 let answer = self.fetch_erasure_status(&node, request).await;
                 v1::MemberErasure {
-                    node: node.to_string(),
+                    node: node.name.to_string(),
                     role: role.to_owned(),
                     reachable: answer.is_some(),
                     stores: stores_to_proto(erasure, answer.as_ref().map(MemberAnswer)),
@@ -196,10 +196,10 @@ impl ErasureService {
     /// Fetches the progress of an erasure on a member; `None` if it does not answer.
     async fn fetch_erasure_status(
         &self,
-        node: &NodeName,
+        node: &NodeId,
         request: &ErasureRequest,
     ) -> Option<ErasureAnswer> {
-        if *node == self.context.identity.name {
+        if *node == self.context.identity.node_id() {
             return self.local_erasure_status(request).ok();
         }
         let asked = call_node(&self.mesh, node, ERASURE_METHOD_ID, request, STATUS_TIMEOUT).await;
@@ -226,10 +226,10 @@ impl ErasureService {
 }
 
 /// Returns the members of a group with their roles, as this replica knows them.
-fn group_members(group: &RaftGroup) -> Vec<(NodeName, &'static str)> {
+fn group_members(group: &RaftGroup) -> Vec<(NodeId, &'static str)> {
     let metrics = group.raft().metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let role = |id| if voters.contains(id) { "voter" } else { "learner" };
-    membership.nodes().map(|(id, member)| (member.name.clone(), role(id))).collect()
+    membership.nodes().map(|(id, member)| (member.node_id(), role(id))).collect()
 }

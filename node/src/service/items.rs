@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
+use bailiwick_ledger::DomainSigner;
 use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
@@ -28,15 +29,16 @@ pub struct CatalogService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) groups: RaftGroups,
+    pub(crate) signer: Arc<DomainSigner>,
 }
 
 #[tonic::async_trait]
 impl Items for CatalogService {
     async fn put(&self, request: Request<Streaming<v1::Item>>) -> RpcResult<v1::PutItemsResponse> {
         let (caller, stream) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ItemsWrite)?;
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         let items = collect_stream(stream, "items", ITEMS_MAX).await?;
-        Ok(Response::new(self.put_items(items).await?))
+        Ok(Response::new(self.put_items(items, &allowed_by).await?))
     }
 
     /// The catalog is the same for all apps of the cluster, so any token may read it.
@@ -55,11 +57,12 @@ impl Items for CatalogService {
         &self,
         request: Request<v1::PatchItemRequest>,
     ) -> RpcResult<v1::PatchItemResponse> {
-        let (_, request) = self.context.accept(request)?;
+        let (caller, request) = self.context.accept(request)?;
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         let (item, is_available) = validate::validate_item_patch(&request)?;
         self.catalog_group()?.require_log_version(LogVersion::THIRD)?;
         let hide = HideItem { item: item.to_string(), hidden: !is_available };
-        let revision = self.change_item(Change::HideItem(hide)).await?;
+        let revision = self.change_item(Change::HideItem(hide), &allowed_by).await?;
         Ok(Response::new(v1::PatchItemResponse { revision }))
     }
 
@@ -68,9 +71,10 @@ impl Items for CatalogService {
         request: Request<v1::DeleteItemRequest>,
     ) -> RpcResult<v1::DeleteItemResponse> {
         let (caller, request) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ItemsWrite)?;
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         let item = item_id(&request.item)?.to_string();
-        let revision = self.change_item(Change::DeleteItem(DeleteItem { item })).await?;
+        let revision =
+            self.change_item(Change::DeleteItem(DeleteItem { item }), &allowed_by).await?;
         Ok(Response::new(v1::DeleteItemResponse { revision }))
     }
 }
@@ -86,12 +90,13 @@ impl CatalogService {
     async fn change_catalog(
         &self,
         change: Change,
+        allowed_by: &str,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
         let command = CatalogCommand { format: catalog::FORMAT, at_ms: 0, change: Some(change) };
-        let proposed = self
-            .catalog_group()?
-            .propose(command.encode_to_vec().into(), self.context.time_limits.write_timeout * 2);
-        let committed = proposed.await?;
+        let group = self.catalog_group()?;
+        let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
+        let committed =
+            group.propose(command.into(), self.context.time_limits.write_timeout * 2).await?;
         let outcome = CatalogOutcome::decode(committed.outcome.clone())
             .map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
         match outcome.refused.as_str() {
@@ -106,14 +111,20 @@ impl CatalogService {
         let key: String = user.as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
         let item = v1::Item { item: format!("users-eu-{key}"), ..v1::Item::default() };
         let rows = vec![catalog::record_to_row(validate::validate_item(item)?)];
-        self.change_catalog(Change::PutItems(PutItems { items: rows })).await.map(drop)
+        self.change_catalog(Change::PutItems(PutItems { items: rows }), "a planted bug")
+            .await
+            .map(drop)
     }
 
     /// Checks items, converts each to its row, and stores the valid ones. Errors name the item by its place, from 1.
     ///
     /// # Errors
     /// A failure if no item could be stored.
-    pub async fn put_items(&self, items: Vec<v1::Item>) -> Result<v1::PutItemsResponse, Failure> {
+    pub async fn put_items(
+        &self,
+        items: Vec<v1::Item>,
+        allowed_by: &str,
+    ) -> Result<v1::PutItemsResponse, Failure> {
         let mut answer = v1::PutItemsResponse::default();
         let (mut lines, mut rows) = (Vec::new(), Vec::new());
         for (line, item) in (1..).zip(items) {
@@ -127,7 +138,7 @@ impl CatalogService {
         }
         if !rows.is_empty() {
             let (committed, outcome) =
-                self.change_catalog(Change::PutItems(PutItems { items: rows })).await?;
+                self.change_catalog(Change::PutItems(PutItems { items: rows }), allowed_by).await?;
             answer.upserted = outcome.changed;
             for refusal in outcome.refusals {
                 let at = usize::try_from(refusal.position).unwrap_or(usize::MAX);
@@ -160,8 +171,8 @@ impl CatalogService {
     }
 
     /// Changes an item that exists, and returns the revision.
-    async fn change_item(&self, change: Change) -> Result<String, Failure> {
-        let (committed, outcome) = self.change_catalog(change).await?;
+    async fn change_item(&self, change: Change, allowed_by: &str) -> Result<String, Failure> {
+        let (committed, outcome) = self.change_catalog(change, allowed_by).await?;
         if outcome.changed == 0 {
             return Err(Failure::new(ErrorKind::NotFound, "there is no such item"));
         }

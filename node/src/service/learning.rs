@@ -41,8 +41,7 @@ impl Learning for TrainingService {
         request: Request<v1::StartLearningRequest>,
     ) -> RpcResult<v1::LearningStatus> {
         let (caller, request) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ClusterAdmin)?;
-        self.start_learning(request).await?;
+        self.start_learning(request, &caller.describe_grant(TokenScope::ClusterAdmin)?).await?;
         Ok(Response::new(self.current_learning_status().await))
     }
 
@@ -60,14 +59,21 @@ impl Learning for TrainingService {
         request: Request<v1::RollBackModelRequest>,
     ) -> RpcResult<v1::LearningStatus> {
         let (caller, request) = self.context.accept(request)?;
-        caller.require_scope(TokenScope::ClusterAdmin)?;
-        self.roll_back_model(request.from.as_deref()).await?;
+        self.roll_back_model(
+            request.from.as_deref(),
+            &caller.describe_grant(TokenScope::ClusterAdmin)?,
+        )
+        .await?;
         Ok(Response::new(self.current_learning_status().await))
     }
 }
 
 impl TrainingService {
-    async fn start_learning(&self, asked: v1::StartLearningRequest) -> Result<(), Failure> {
+    async fn start_learning(
+        &self,
+        asked: v1::StartLearningRequest,
+        allowed_by: &str,
+    ) -> Result<(), Failure> {
         let defaults = default_options();
         let options = LearningOptions {
             dimensions: asked.dimensions.unwrap_or(defaults.dimensions),
@@ -91,10 +97,14 @@ impl TrainingService {
         let drawn = self.context.entropy.fill(&mut run);
         drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
         let start = StartLearning { run, options: Some(options) };
-        self.learning.propose_control_change(Change::StartLearning(start)).await
+        self.learning.control_client.commit(Change::StartLearning(start), allowed_by).await
     }
 
-    async fn roll_back_model(&self, expected: Option<&str>) -> Result<(), Failure> {
+    async fn roll_back_model(
+        &self,
+        expected: Option<&str>,
+        allowed_by: &str,
+    ) -> Result<(), Failure> {
         let models = self.control.view().models.clone();
         let none = |words| Failure::new(ErrorKind::NotFound, words);
         let from = models.active.ok_or_else(|| none("no model is served"))?.sha256;
@@ -105,17 +115,20 @@ impl TrainingService {
         if models.before.is_empty() {
             return Err(none("there is no model before this one"));
         }
-        self.learning.propose_control_change(Change::RollBackModel(RollBackModel { from })).await
+        self.learning
+            .control_client
+            .commit(Change::RollBackModel(RollBackModel { from }), allowed_by)
+            .await
     }
 
     async fn current_learning_status(&self) -> v1::LearningStatus {
         let view = self.control.view();
-        let serving = |node: bailiwick_core::ids::NodeName| async move {
+        let serving = |node: bailiwick_core::ids::NodeId| async move {
             let asked =
                 tokio::time::timeout(SERVED_MODEL_TIMEOUT, self.learning.fetch_served_hash(&node))
                     .await;
             v1::NodeModel {
-                node: node.to_string(),
+                node: node.name.to_string(),
                 sha256: asked.ok().flatten().map(|hash| bytes_to_hex(&hash)),
             }
         };

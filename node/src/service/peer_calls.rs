@@ -6,18 +6,18 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
-    ErasureRequest, ReceiptAnswer, ReceiptRequest, SliceErasureAnswer, SliceErasureRequest,
-    SliceNotice, SliceNoticeAnswer,
+    ErasureRequest, LedgerHead, ReceiptAnswer, ReceiptRequest, ReplayRequest, SliceErasureAnswer,
+    SliceErasureRequest, SliceNotice, SliceNoticeAnswer,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message as _;
 
 use super::remote_domain::{
-    ERASURE_METHOD_ID, RECEIPT_METHOD_ID, SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID,
-    STATUS_METHOD_ID,
+    ERASURE_METHOD_ID, LEDGER_HEAD_METHOD_ID, RECEIPT_METHOD_ID, REPLAY_METHOD_ID,
+    SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID, STATUS_METHOD_ID,
 };
-use super::{ClusterService, ErasureService, UserService};
+use super::{ClusterService, ErasureService, LawService, UserService};
 use crate::cluster::PeerServices;
 use crate::index_sync::{GENERATION_METHOD_ID, IndexSync};
 use crate::learning::{self, FederatedLearning};
@@ -31,6 +31,7 @@ pub struct PeerCallHandler {
     pub(crate) users: Arc<UserService>,
     pub(crate) erasures: Arc<ErasureService>,
     pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) law: Arc<LawService>,
     pub(crate) learning: Arc<FederatedLearning>,
     pub(crate) index_sync: Arc<IndexSync>,
 }
@@ -62,6 +63,14 @@ impl PeerCallHandler {
                 let request = SliceErasureRequest::decode(body).map_err(|e| invalid_failure(&e))?;
                 self.erasures.erase_slice(from, &request).await?;
                 Ok(RpcReply::exported(&SliceErasureAnswer {}))
+            }
+            LEDGER_HEAD_METHOD_ID => {
+                let wanted = LedgerHead::decode(body).map_err(|e| invalid_failure(&e))?;
+                Ok(RpcReply::exported(&self.law.rollout.wait_for_position(wanted.position).await))
+            }
+            REPLAY_METHOD_ID => {
+                let request = ReplayRequest::decode(body).map_err(|e| invalid_failure(&e))?;
+                self.law.replay_for_peer(from, &request).await
             }
             STATUS_METHOD_ID => Ok(RpcReply::exported(&self.cluster.local_status())),
             other => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
 use bailiwick_proto::export::Exportable;
 use bailiwick_proto::peer::{ReceiptAnswer, ReceiptRequest, SliceErasureRequest, SliceNotice};
@@ -23,6 +23,10 @@ pub(super) const STATUS_METHOD_ID: u8 = 3;
 pub(super) const ERASURE_METHOD_ID: u8 = 12;
 /// Erases a visitor's slice.
 pub(super) const SLICE_ERASURE_METHOD_ID: u8 = 13;
+/// Fetches the end of a node's ledger.
+pub(super) const LEDGER_HEAD_METHOD_ID: u8 = 14;
+/// Replays a node's decision log with a draft.
+pub(super) const REPLAY_METHOD_ID: u8 = 15;
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
@@ -91,10 +95,10 @@ impl RemoteDomainClient {
     }
 
     /// Returns the nodes of a domain, connected ones first.
-    fn domain_nodes(&self, domain: &DomainId) -> Vec<NodeName> {
+    fn domain_nodes(&self, domain: &DomainId) -> Vec<NodeId> {
         let view = self.control.view();
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
-        let mut nodes: Vec<NodeName> = nodes.map(|node| node.site.name.clone()).collect();
+        let mut nodes: Vec<NodeId> = nodes.map(|node| node.site.node_id()).collect();
         nodes.sort_by_key(|name| !self.mesh.is_connected(name));
         nodes
     }
@@ -103,7 +107,7 @@ impl RemoteDomainClient {
 /// Calls a method of one node that belongs to no Raft group.
 pub(super) async fn call_node<M: Exportable>(
     mesh: &Mesh,
-    node: &NodeName,
+    node: &NodeId,
     method_id: u8,
     message: &M,
     timeout: Duration,

@@ -15,6 +15,7 @@ use bailiwick_proto::v1::cluster_server::ClusterServer;
 use bailiwick_proto::v1::events_server::EventsServer;
 use bailiwick_proto::v1::imports_server::ImportsServer;
 use bailiwick_proto::v1::items_server::ItemsServer;
+use bailiwick_proto::v1::law_server::LawServer;
 use bailiwick_proto::v1::learning_server::LearningServer;
 use bailiwick_proto::v1::person_server::PersonServer;
 use bailiwick_proto::v1::probe_server::ProbeServer;
@@ -26,8 +27,8 @@ use tonic::service::Routes;
 use tonic::{Status, Streaming};
 
 use super::{
-    CatalogService, ClusterService, ErasureService, EventService, ImportService, RecommendService,
-    TrainingService, UserService,
+    CatalogService, ClusterService, ErasureService, EventService, ImportService, LawService,
+    RecommendService, TrainingService, UserService,
 };
 
 /// Bytes of the longest message.
@@ -71,6 +72,8 @@ pub struct NodeServices {
     pub items: Arc<CatalogService>,
     /// The state of the cluster.
     pub cluster: Arc<ClusterService>,
+    /// Changes of the law.
+    pub law: Arc<LawService>,
     /// Training runs and models.
     pub training: Arc<TrainingService>,
 }
@@ -96,6 +99,7 @@ impl NodeServices {
             .add_service(server!(PersonServer, self.users))
             .add_service(server!(ItemsServer, self.items))
             .add_service(server!(ClusterServer, self.cluster))
+            .add_service(server!(LawServer, self.law))
             .add_service(server!(LearningServer, self.training))
             .add_service(server!(ProbeServer, self.cluster))
             .add_service(server!(NodeServer, self.cluster));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bailiwick_core::ids::{GroupId, Issuer, ItemId, NodeName, Subject, UnixMillis};
+use bailiwick_core::ids::{GroupId, Issuer, ItemId, NodeId, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::types::{Membership, RaftId};
@@ -123,9 +123,10 @@ impl UserShard {
 fn choose_successor(
     membership: &Membership,
     log_index: impl Fn(RaftId) -> Option<u64>,
-    is_clock_right: impl Fn(&NodeName) -> bool,
+    is_clock_right: impl Fn(&NodeId) -> bool,
 ) -> Option<RaftId> {
-    let is_right = |id: &RaftId| membership.get_node(id).is_some_and(|m| is_clock_right(&m.name));
+    let is_right =
+        |id: &RaftId| membership.get_node(id).is_some_and(|m| is_clock_right(&m.node_id()));
     membership.voter_ids().filter(is_right).max_by_key(|id| log_index(*id))
 }
 
@@ -151,7 +152,7 @@ mod tests {
         let membership = Membership::new(vec![[1, 2, 3].into()], nodes).unwrap();
         let choose = |right: &[&str]| {
             let log_index = |id: RaftId| (id > 1).then_some(100 - id);
-            choose_successor(&membership, log_index, |name| right.contains(&name.as_str()))
+            choose_successor(&membership, log_index, |node| right.contains(&node.name.as_str()))
         };
         assert_eq!(choose(&["eu-west-2", "eu-west-3", "eu-west-4"]), Some(2));
         assert_eq!(choose(&["eu-west-3", "eu-west-4"]), Some(3));

@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
+use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_net::Mesh;
 use bailiwick_net::token::TokenVerifier;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::error::StartError;
 use super::groups::{DerivedViews, StartContext};
+use crate::authority::RefusalCounters;
 use crate::blobs::{BlobStore, BlobTransfer};
 use crate::catalog::ItemCatalog;
-use crate::cluster::{PeerStatuses, RaftGroups};
-use crate::config::RankingConfig;
+use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
+use crate::config::NodeConfig;
 use crate::consent_receipt::{ReceiptKeys, ReceiptSigner};
-use crate::control::ControlState;
+use crate::control::{ControlClient, ControlState};
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
 use crate::decision_log::DecisionLog;
 use crate::environment::Environment;
@@ -28,11 +30,15 @@ use crate::policy::PolicyResolver;
 use crate::recommend::PopularityCache;
 use crate::revision::RevisionKeys;
 use crate::service::{
-    CatalogService, ClusterService, ErasureService, EventService, ImportService, NodeServices,
-    RecommendService, RemoteDomainClient, RevisionTracker, ServiceContext, SliceErasureQueue,
-    TimeLimits, TrainingService, UserAccess, UserService, UserShard, UserShards,
+    CatalogService, ClusterService, ErasureService, EventService, ImportService, LawRollout,
+    LawService, NodeServices, RecommendService, RemoteDomainClient, RevisionTracker,
+    ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess, UserService,
+    UserShard, UserShards,
 };
 use crate::users::{ClockMonitor, CommandBuilder, ItemPopularity, RowCipher};
+
+/// The folder of the decision log, inside the data directory.
+const DECISIONS_DIR: &str = "decisions";
 
 /// The keys that services sign and look up with.
 pub(super) struct ServiceKeys<'a> {
@@ -53,6 +59,10 @@ pub struct NodeComponents {
     pub groups: RaftGroups,
     /// Packs, nodes, domains and models.
     pub control: Arc<ControlState>,
+    /// Signs and proposes changes of `control`.
+    pub control_client: Arc<ControlClient>,
+    /// The counts of what this node has refused its peers.
+    pub refusals: Arc<RefusalCounters>,
     /// The items in memory.
     pub catalog: Arc<ItemCatalog>,
     /// The users of this domain.
@@ -71,7 +81,7 @@ impl NodeComponents {
     /// Builds the services over these parts.
     pub(super) fn build_services(
         &self,
-        ranking: RankingConfig,
+        config: &NodeConfig,
         offload: BlockingExecutor,
     ) -> NodeServices {
         let context = || Arc::clone(&self.context);
@@ -80,6 +90,7 @@ impl NodeComponents {
             context: context(),
             revisions: revisions(),
             groups: self.groups.clone(),
+            signer: Arc::clone(&self.control_client.signer),
         });
         let erasures = Arc::new(ErasureService {
             context: context(),
@@ -96,10 +107,7 @@ impl NodeComponents {
             revisions: revisions(),
             buffer: Arc::clone(&self.event_buffer),
             offload,
-            clock_monitor: ClockMonitor::new(
-                Arc::clone(&self.context.clock),
-                Arc::clone(&self.peer_statuses),
-            ),
+            clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
             catalog_group: self.groups.get(&GroupId::Catalog(0)).cloned(),
             #[cfg(any(feature = "mutants", debug_assertions))]
@@ -113,7 +121,7 @@ impl NodeComponents {
                 control: Arc::clone(&self.control),
                 catalog: Arc::clone(&self.catalog),
                 popularity_cache: PopularityCache::default(),
-                ranking,
+                ranking: config.ranking,
             }),
             imports: Arc::new(ImportService {
                 events: Arc::clone(&events),
@@ -128,18 +136,44 @@ impl NodeComponents {
             }),
             erasures,
             items,
-            cluster: Arc::new(ClusterService {
-                context: context(),
-                mesh: Arc::clone(&self.mesh),
-                peer_statuses: Arc::clone(&self.peer_statuses),
-                groups: self.groups.clone(),
-                control: Arc::clone(&self.control),
-            }),
-            training: Arc::new(TrainingService {
-                context: context(),
-                learning: Arc::clone(&self.learning),
-                control: Arc::clone(&self.control),
-            }),
+            cluster: Arc::new(self.build_cluster_service()),
+            law: Arc::new(self.build_law_service(config, offload)),
+            training: Arc::new(self.build_training_service()),
+        }
+    }
+
+    fn new_clock_monitor(&self) -> ClockMonitor {
+        ClockMonitor::new(Arc::clone(&self.context.clock), Arc::clone(&self.peer_statuses))
+    }
+
+    fn build_cluster_service(&self) -> ClusterService {
+        ClusterService {
+            context: Arc::clone(&self.context),
+            mesh: Arc::clone(&self.mesh),
+            peer_statuses: Arc::clone(&self.peer_statuses),
+            groups: self.groups.clone(),
+            control: Arc::clone(&self.control),
+            has_stated_packs: false.into(),
+        }
+    }
+
+    fn build_law_service(&self, config: &NodeConfig, offload: BlockingExecutor) -> LawService {
+        let rollout = LawRollout {
+            context: Arc::clone(&self.context),
+            mesh: Arc::clone(&self.mesh),
+            control: Arc::clone(&self.control),
+            client: Arc::clone(&self.control_client),
+            clock: self.new_clock_monitor(),
+            first_seen: Default::default(),
+        };
+        LawService::new(Arc::new(rollout), config.data_dir.join(DECISIONS_DIR), offload)
+    }
+
+    fn build_training_service(&self) -> TrainingService {
+        TrainingService {
+            context: Arc::clone(&self.context),
+            learning: Arc::clone(&self.learning),
+            control: Arc::clone(&self.control),
         }
     }
 }
@@ -147,8 +181,7 @@ impl NodeComponents {
 impl StartContext<'_> {
     fn build_blob_transfer(&self, derived: &DerivedViews) -> Arc<BlobTransfer> {
         Arc::new(BlobTransfer {
-            own_name: self.identity.name.clone(),
-            own_domain: self.identity.domain.clone(),
+            own_node: self.identity.node_id(),
             mesh: Arc::clone(&self.mesh),
             control: Arc::clone(&derived.control),
             offload: self.environment.offload,
@@ -160,9 +193,11 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         groups: &RaftGroups,
         exchange: &Arc<BlobTransfer>,
+        signer: Arc<DomainSigner>,
     ) -> Result<IndexSync, StartError> {
         let folder = BlobStore::open(&self.config.data_dir.join("generations"), "index")?;
         Ok(IndexSync {
+            signer,
             blob_transfer: Arc::clone(exchange),
             groups: groups.clone(),
             catalog: Arc::clone(&derived.catalog),
@@ -178,13 +213,15 @@ impl StartContext<'_> {
         exchange: &Arc<BlobTransfer>,
         households: &[UserShard],
         law: &Arc<PolicyResolver>,
+        control_client: Arc<ControlClient>,
     ) -> Result<FederatedLearning, StartError> {
         let rows = |household: &UserShard| UserShardReader {
             reader: household.group.reader().clone(),
             cipher: Arc::clone(&household.cipher),
         };
         Ok(FederatedLearning {
-            name: self.identity.name.clone(),
+            node: self.identity.node_id(),
+            control_client,
             local_domain: LocalDomain::from_certificate(self.identity.domain.clone()),
             mesh: Arc::clone(&self.mesh),
             control: Arc::clone(&derived.control),
@@ -213,17 +250,23 @@ impl StartContext<'_> {
         groups: &RaftGroups,
         peer_statuses: Arc<PeerStatuses>,
     ) -> Result<NodeComponents, StartError> {
-        let context = Arc::new(self.build_context(&derived, groups, verifier)?);
+        let domain = self.identity.domain.clone();
+        let unknown = || StartError::UnknownDomain(domain.to_string());
+        let group = groups.get(&GroupId::Control).cloned().ok_or_else(unknown)?;
+        let context = Arc::new(self.build_context(&derived, Arc::clone(&group), verifier)?);
+        let key = SigningKey::from_seed(keys.receipt_seed.expose_secret());
+        let signer = Arc::new(DomainSigner::new(domain.clone(), key));
+        let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&signer) });
         let buffer_dir = self.config.data_dir.join("buffer");
         let offload = self.environment.offload;
         let event_buffer =
             Arc::new(EventBuffer::open(&buffer_dir, BufferBounds::default(), offload)?);
         let shards = build_user_shards(&derived.users, groups, &self.environment.entropy);
         let blobs = self.build_blob_transfer(&derived);
-        let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs)?);
-        let policy = &context.policy;
-        let learning = Arc::new(self.build_learning(&derived, groups, &blobs, &shards, policy)?);
-        let domain = self.identity.domain.clone();
+        let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs, signer)?);
+        let (policy, client) = (&context.policy, Arc::clone(&control_client));
+        let learning =
+            Arc::new(self.build_learning(&derived, groups, &blobs, &shards, policy, client)?);
         let revisions = RevisionKeys::new(keys.cluster_key, domain.clone(), &keys.domain_secret);
         let revisions =
             RevisionTracker::new(revisions, groups.clone(), Arc::clone(&derived.control));
@@ -242,6 +285,8 @@ impl StartContext<'_> {
             peer_statuses,
             groups: groups.clone(),
             control: derived.control,
+            control_client,
+            refusals: derived.refusals,
             catalog: derived.catalog,
             users: Arc::new(users),
             revisions: Arc::new(revisions),
@@ -254,17 +299,15 @@ impl StartContext<'_> {
     fn build_context(
         &self,
         derived: &DerivedViews,
-        groups: &RaftGroups,
+        control_group: Arc<RaftGroup>,
         token_verifier: TokenVerifier,
     ) -> Result<ServiceContext, StartError> {
         let domain = &self.identity.domain;
         let time_limits = TimeLimits::default();
-        let unknown = || StartError::UnknownDomain(domain.to_string());
-        let control_group = groups.get(&GroupId::Control).cloned().ok_or_else(unknown)?;
         let control = Arc::clone(&derived.control);
         let policy = PolicyResolver::new(control, control_group, time_limits.policy_lease);
         let Environment { clock, entropy, offload, .. } = self.environment.clone();
-        let decisions_dir = self.config.data_dir.join("decisions");
+        let decisions_dir = self.config.data_dir.join(DECISIONS_DIR);
         Ok(ServiceContext {
             identity: self.identity.clone(),
             local_domain: LocalDomain::from_certificate(domain.clone()),

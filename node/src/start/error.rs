@@ -20,6 +20,14 @@ use crate::event_buffer::BufferError;
 /// An error that keeps a node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The file with the first policy keys can't be used.
+    #[error("{}: {problem}", path.display())]
+    Owners {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        problem: String,
+    },
     /// A file of the process's identity can't be used.
     #[error(transparent)]
     File(#[from] FileError),
@@ -106,7 +114,10 @@ impl StartError {
             Self::Store(error) => error.kind(),
             Self::Group(error) => error.kind(),
             Self::Buffer(error) => error.kind(),
-            Self::WrongRole | Self::UnknownDomain(_) | Self::WrongKeys { .. } => ErrorKind::Invalid,
+            Self::Owners { .. }
+            | Self::WrongRole
+            | Self::UnknownDomain(_)
+            | Self::WrongKeys { .. } => ErrorKind::Invalid,
             Self::Bind { .. } | Self::Socket(_) => ErrorKind::Unavailable,
             Self::Raft { .. } | Self::Decisions(_) => ErrorKind::Broken,
         }

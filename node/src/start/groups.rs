@@ -18,19 +18,20 @@ use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
 use bailiwick_raft::store::data_dir::set_member_aside;
-use bailiwick_raft::store::machine::{CommandDecodeError, StateMachine};
+use bailiwick_raft::store::machine::StateMachine;
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Raft};
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 
 use super::assemble::{NodeComponents, ServiceKeys};
 use super::error::StartError;
-use crate::catalog::{CatalogMachine, ItemCatalog, decode_catalog_command};
+use crate::authority::{MessageGate, ProofCheckingMachine, RefusalCounters};
+use crate::catalog::{CatalogMachine, ItemCatalog};
 use crate::cluster::{
     PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
 };
 use crate::config::NodeConfig;
-use crate::control::{ControlMachine, ControlState, decode_control_command};
+use crate::control::{ControlMachine, ControlState};
 use crate::crypto::keys::{DomainKeys, receipt_public_key};
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
@@ -103,6 +104,8 @@ struct OpenedGroup {
 pub(super) struct DerivedViews {
     pub(super) control: Arc<ControlState>,
     pub(super) catalog: Arc<ItemCatalog>,
+    pub(super) refusals: Arc<RefusalCounters>,
+    gate: Arc<MessageGate>,
     pub(super) users: Vec<(Arc<RowCipher>, Arc<ItemPopularity>)>,
 }
 
@@ -110,8 +113,6 @@ impl DerivedViews {
     /// Returns the check that the leader of a group makes before it proposes a command. A command that a replica can't
     /// read would stop that replica. The leader of a users group also needs a clock that is right.
     fn proposal_check(&self, id: &GroupId, clock: &Arc<ClockMonitor>) -> ProposalCheck {
-        let refuse =
-            |error: CommandDecodeError| Failure::new(ErrorKind::Invalid, error.to_string());
         match self.users.iter().find(|(cipher, _)| cipher.group() == id) {
             Some((cipher, _)) => {
                 let (cipher, clock) = (Arc::clone(cipher), Arc::clone(clock));
@@ -120,11 +121,12 @@ impl DerivedViews {
                     Ok(users::check_command(&cipher, command)?)
                 })
             }
-            None if *id == GroupId::Control => {
-                Arc::new(move |command| decode_control_command(command).map(drop).map_err(refuse))
-            }
             None => {
-                Arc::new(move |command| decode_catalog_command(command).map(drop).map_err(refuse))
+                let (gate, id) = (Arc::clone(&self.gate), id.clone());
+                Arc::new(move |command| {
+                    let checked = gate.check_command(&id, command);
+                    checked.map_err(|fault| Failure::new(ErrorKind::Invalid, fault.to_string()))
+                })
             }
         }
     }
@@ -143,12 +145,12 @@ impl StartContext<'_> {
         let derived = self.build_views(&ring)?;
         let (disk, opened) = self.open_storage(&derived).await?;
         let statuses = Arc::new(PeerStatuses::default());
-        let hello = self.hello_builder(&disk, &opened);
-        let incoming = self.build_rpc_handler(&derived.control, &statuses, Arc::clone(&hello));
+        let hello = self.hello_builder(&disk, &opened, Arc::clone(&derived.control));
+        let incoming = self.build_rpc_handler(&derived.gate, &statuses, Arc::clone(&hello));
         self.mesh.serve(incoming.clone());
         let groups = self.start_groups(&disk, &derived, opened, &statuses).await?;
         // From here on, the handler accepts Raft messages.
-        let _ = incoming.groups.set(groups.clone());
+        let _ = incoming.groups.set(Arc::new(groups.clone()));
         let keys = ServiceKeys {
             domain_secret: keys.domain_secret,
             receipt_seed: &keys.receipt_seed,
@@ -195,17 +197,29 @@ impl StartContext<'_> {
             let cipher = RowCipher::new(id, Arc::clone(ring)).ok()?;
             Some((Arc::new(cipher), Arc::new(ItemPopularity::default())))
         });
+        let (control, refusals) = (Arc::default(), Arc::default());
+        let clock = Arc::clone(&self.environment.clock);
+        let gate =
+            MessageGate::new(self.bundle, Arc::clone(&control), Arc::clone(&refusals), clock);
         Ok(DerivedViews {
-            control: Arc::default(),
+            control,
+            refusals,
+            gate: Arc::new(gate),
             catalog: Arc::default(),
             users: users.collect(),
         })
     }
 
     fn build_state_machine(derived: &DerivedViews, id: &GroupId) -> Arc<dyn StateMachine> {
+        let refusals = Arc::clone(&derived.refusals);
         match id {
-            GroupId::Control => Arc::new(ControlMachine::new(Arc::clone(&derived.control))),
-            GroupId::Catalog(_) => Arc::new(CatalogMachine::new(Arc::clone(&derived.catalog))),
+            GroupId::Control => {
+                Arc::new(ControlMachine::new(Arc::clone(&derived.control), refusals))
+            }
+            GroupId::Catalog(_) => {
+                let catalog = CatalogMachine::new(Arc::clone(&derived.catalog));
+                Arc::new(ProofCheckingMachine { group: id.clone(), catalog, refusals })
+            }
             GroupId::Users { number, .. } => {
                 // INVARIANT: `derived.users` has one entry per users group, in the order of their numbers.
                 let views = derived.users.get(usize::from(*number)).or(derived.users.first());
@@ -289,6 +303,7 @@ impl StartContext<'_> {
                 Arc::clone(&self.mesh),
                 id.clone(),
                 self.environment.offload,
+                Arc::clone(&derived.gate),
             );
             let raft_id = disk.dir.raft_id();
             let config = config::build_raft_config(&id, self.config.snapshot_every)
@@ -307,6 +322,7 @@ impl StartContext<'_> {
         &self,
         disk: &NodeStorage,
         opened: &[OpenedGroup],
+        control: Arc<ControlState>,
     ) -> Arc<dyn Fn() -> Hello + Send + Sync> {
         let raft_id = disk.dir.raft_id();
         let (addresses, clock) = (self.addresses, Arc::clone(&self.environment.clock));
@@ -325,12 +341,13 @@ impl StartContext<'_> {
                 .collect(),
             clock_ms: clock().0,
             cluster_version: log_version.number(),
+            ledger: Some(control.view().ledger.head()),
         })
     }
 
     fn build_rpc_handler(
         &self,
-        control: &Arc<ControlState>,
+        gate: &Arc<MessageGate>,
         statuses: &Arc<PeerStatuses>,
         hello: Arc<dyn Fn() -> Hello + Send + Sync>,
     ) -> Arc<PeerRpcHandler> {
@@ -339,12 +356,12 @@ impl StartContext<'_> {
         Arc::new(PeerRpcHandler {
             groups: OnceLock::new(),
             services: OnceLock::new(),
-            control: Arc::clone(control),
+            gate: Arc::clone(gate),
             hello_builder: Box::new(move || hello()),
             on_hello: Box::new(move |peer: &VerifiedPeer, received: Hello| {
                 // The certificate proves the peer's identity. The peer itself may name its address.
                 if let Ok(address) = received.peer_address.parse() {
-                    mesh.peer_directory().set_node(peer.name(), address);
+                    mesh.peer_directory().set_node(&peer.node_id(), address);
                 }
                 statuses.record_hello(peer.identity().to_node_location(), received, clock());
             }),

@@ -7,6 +7,8 @@ mod admin;
 mod assemble;
 mod error;
 mod groups;
+mod pack_files;
+mod registration;
 mod tasks;
 
 use std::net::SocketAddr;
@@ -37,6 +39,7 @@ pub use crate::environment::system_clock;
 use crate::service::{NodeServices, PeerCallHandler};
 use admin::AdminServer;
 use groups::RunningGroups;
+use registration::NodeRegistration;
 
 /// Bytes of a request's metadata, which holds the user's token.
 const HEADER_BYTES_MAX: u32 = 64 << 10;
@@ -96,6 +99,8 @@ impl NodeCore {
         let entropy = Box::new(Arc::clone(&environment.entropy));
         let domain_keys = keys::open_with_entropy(&config.keys_dir, &config.data_dir, entropy)?;
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
+        let registration =
+            NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
         let opening = groups::StartContext {
             config,
             identity: &identity,
@@ -107,18 +112,19 @@ impl NodeCore {
         };
         let (components, running) =
             opening.open_groups(domain_keys, &cluster_key, verifier).await?;
-        let services = Arc::new(components.build_services(config.ranking, environment.offload));
+        let services = Arc::new(components.build_services(config, environment.offload));
         let peer_calls = PeerCallHandler {
             users: Arc::clone(&services.users),
             erasures: Arc::clone(&services.erasures),
             cluster: Arc::clone(&services.cluster),
+            law: Arc::clone(&services.law),
             learning: Arc::clone(&components.learning),
             index_sync: Arc::clone(&components.index_sync),
         };
         // Until here, peers that call get an answer to call again later.
         let _ = running.rpc_handler.services.set(Arc::new(peer_calls));
         let core = Self { components: Arc::new(components), services, running, tasks };
-        core.start_tasks(config, addresses);
+        core.start_tasks(config, addresses, registration);
         Ok(core)
     }
 

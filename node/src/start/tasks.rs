@@ -1,29 +1,26 @@
 //! The background work of a node: each with a name under the supervisor.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::{GroupId, NodeName};
-use bailiwick_core::policy::PackFile;
+use bailiwick_core::ids::NodeId;
 use bailiwick_net::TaskSupervisor;
-use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::{PutDomain, PutPack, RegisterNode, SetClusterVersion};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::{GroupMember, LogVersion};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
 use super::NodeCore;
 use super::assemble::NodeComponents;
 use super::groups::AdvertisedAddresses;
+use super::registration::NodeRegistration;
 use crate::cluster::{
-    RaftGroup, bootstrap_group, commit_control_change, reconcile_membership, run_hello_loop,
+    RaftGroup, SeedList, SeedPeer, bootstrap_group, reconcile_membership, run_hello_loop,
 };
 use crate::config::NodeConfig;
-use crate::control::{ControlState, NodeRecord};
+use crate::control::NodeRecord;
 use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
 use crate::learning::{coordinate_training, maintain_item_neighbors};
@@ -40,18 +37,26 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 const FLUSH_INTERVAL: Duration = Duration::from_millis(500);
 /// How often other domains are told of erasures that they have yet to hear of.
 const ERASURE_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The version that a new cluster notes beside its id. No release reads it.
-const CLUSTER_VERSION: u32 = 1;
 /// How often the registry is looked at for new addresses.
 const PEER_DIRECTORY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeCore {
     /// Starts the background work.
-    pub(super) fn start_tasks(&self, config: &NodeConfig, addresses: AdvertisedAddresses) {
+    pub(super) fn start_tasks(
+        &self,
+        config: &NodeConfig,
+        addresses: AdvertisedAddresses,
+        registration: NodeRegistration,
+    ) {
         let Self { components: parts, services, running, tasks } = self;
-        for seed in &config.seeds {
-            parts.mesh.peer_directory().set_node(&seed.name, seed.peer_address);
-        }
+        let own =
+            SeedPeer { name: parts.context.identity.name.clone(), peer_address: addresses.peers };
+        let seeds = Arc::new(SeedList::new(&config.seeds, &own, Arc::clone(&parts.peer_statuses)));
+        let (hello, clock) = (Arc::clone(&running.hello_builder), Arc::clone(&parts.context.clock));
+        tasks.spawn_cancellable(
+            "seeds",
+            Arc::clone(&seeds).greet_all(Arc::clone(&parts.mesh), hello, clock),
+        );
         parts.context.token_verifier.follow_providers(tasks);
         let greeting = run_hello_loop(
             Arc::clone(&parts.mesh),
@@ -61,10 +66,15 @@ impl NodeCore {
         );
         tasks.spawn_cancellable("hello", greeting);
         for group in running.groups.iter() {
-            start_group_tasks(config, parts, (group, running.log_version), tasks);
+            start_group_tasks(&seeds, parts, (group, running.log_version), tasks);
         }
-        let registration = register_node(config.clone(), Arc::clone(parts), addresses);
-        tasks.spawn_cancellable("register", registration);
+        tasks.spawn_cancellable("register", registration.run(self, addresses));
+        tasks.spawn_cancellable("law", Arc::clone(&services.law.rollout).run());
+        let (policy, domain) = (Arc::clone(&parts.context.policy), parts.context.domain().clone());
+        tasks.spawn_cancellable(
+            "ledger",
+            policy.compare_ledgers(domain, Arc::clone(&parts.peer_statuses)),
+        );
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));
         tasks.spawn_cancellable("errands", retry_remote_erasures(Arc::clone(&services.erasures)));
@@ -79,7 +89,7 @@ impl NodeCore {
 }
 
 fn start_group_tasks(
-    config: &NodeConfig,
+    seeds: &Arc<SeedList>,
     parts: &NodeComponents,
     (group, log_version): (&Arc<RaftGroup>, LogVersion),
     tasks: &TaskSupervisor,
@@ -89,7 +99,7 @@ fn start_group_tasks(
     let founding = bootstrap_group(
         Arc::clone(group),
         own.clone(),
-        config.seeds.clone(),
+        Arc::clone(seeds),
         Arc::clone(&parts.peer_statuses),
     );
     tasks.spawn_cancellable(format!("begin {id}"), founding);
@@ -168,7 +178,7 @@ async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
 /// Keeps the address book as the registry says, as far as it has changed since this process began: what
 /// peers said themselves is newer than what the registry had at the start.
 async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
-    let mut known: BTreeMap<NodeName, NodeRecord> = BTreeMap::new();
+    let mut known: BTreeMap<NodeId, NodeRecord> = BTreeMap::new();
     let mut ticks = interval(PEER_DIRECTORY_INTERVAL);
     loop {
         ticks.tick().await;
@@ -178,103 +188,10 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
                 Some(before) => before != record,
                 None => parts.mesh.peer_directory().get(name).is_none(),
             };
-            if fresh && *name != parts.context.identity.name {
+            if fresh && *name != parts.context.identity.node_id() {
                 parts.mesh.peer_directory().set_node(name, record.peer_address);
             }
         }
         known = view.nodes.clone();
     }
-}
-
-/// Registers this node, its domain, and the packs that it may propose.
-async fn register_node(
-    config: NodeConfig,
-    parts: Arc<NodeComponents>,
-    addresses: AdvertisedAddresses,
-) {
-    let Some(group) = parts.groups.get(&GroupId::Control).cloned() else { return };
-    let site = parts.context.identity.to_node_location();
-    let version = SetClusterVersion { version: CLUSTER_VERSION, cluster_id: random_id(&parts) };
-    let node = RegisterNode {
-        name: site.name.to_string(),
-        domain: site.domain.to_string(),
-        region: site.region.to_string(),
-        raft_id: *group.raft().node_id(),
-        peer_address: addresses.peers.to_string(),
-        edge_address: addresses.edge.to_string(),
-    };
-    let domain = PutDomain {
-        domain: site.domain.to_string(),
-        users_groups: config.users_groups.into(),
-        edge: config.edge_url.clone().unwrap_or_default(),
-    };
-    propose_or_warn(&group, Change::RegisterNode(node)).await;
-    wait_until(&parts.control, |control| control.view().nodes.contains_key(&site.name)).await;
-    if parts.control.view().cluster_id == 0 {
-        propose_or_warn(&group, Change::SetClusterVersion(version)).await;
-    }
-    propose_or_warn(&group, Change::PutDomain(domain)).await;
-    if let Some(dir) = &config.policies_dir {
-        for source in read_pack_sources(dir) {
-            propose_pack(&parts, &group, source).await;
-        }
-    }
-}
-
-async fn propose_or_warn(group: &RaftGroup, change: Change) {
-    if let Err(failure) = commit_control_change(group, change).await {
-        tracing::warn!(%failure, "the control group refused");
-    }
-}
-
-/// Proposes a pack that the cluster does not have, if it is this node's to propose.
-async fn propose_pack(parts: &NodeComponents, group: &RaftGroup, source: String) {
-    let view = parts.control.view();
-    let Ok(file) = PackFile::parse(&source) else { return };
-    let known = view.packs.find_pack(file.pack(), Some(file.version())).is_some();
-    let other = file.domain().is_some_and(|domain| {
-        domain != parts.context.domain() && view.domains.contains_key(domain)
-    });
-    if !known && !other {
-        propose_or_warn(group, Change::PutPack(PutPack { source })).await;
-    }
-}
-
-/// The packs in a directory, parents before children; a bad file is reported and left out, since it
-/// would be refused.
-fn read_pack_sources(dir: &Path) -> Vec<String> {
-    let Ok(entries) = std::fs::read_dir(dir) else {
-        tracing::error!(dir = %dir.display(), "the policies can't be read");
-        return Vec::new();
-    };
-    let paths: Vec<_> = entries
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|path| path.extension().is_some_and(|ending| ending == "toml"))
-        .collect();
-    let read = |path: &std::path::PathBuf| {
-        let source = std::fs::read_to_string(path).ok()?;
-        match PackFile::parse(&source) {
-            Ok(file) => {
-                let depth = file.pack().prefixes().count();
-                Some(((depth, file.pack().clone(), file.version()), source))
-            }
-            Err(errors) => {
-                tracing::error!(file = %path.display(), %errors, "a pack is not proposed");
-                None
-            }
-        }
-    };
-    let sources: BTreeMap<_, String> = paths.iter().filter_map(read).collect();
-    sources.into_values().collect()
-}
-
-async fn wait_until(control: &Arc<ControlState>, done: impl Fn(&ControlState) -> bool) {
-    while !done(control) {
-        sleep(Duration::from_millis(50)).await;
-    }
-}
-
-fn random_id(parts: &NodeComponents) -> u64 {
-    let mut drawn = [0; 8];
-    parts.context.entropy.fill(&mut drawn).map_or(1, |()| u64::from_be_bytes(drawn).max(1))
 }

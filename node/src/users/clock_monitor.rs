@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{NodeName, UnixMillis};
+use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
 use tokio::time::Instant;
@@ -81,7 +81,7 @@ impl ClockMonitor {
 
     /// Returns whether a peer's clock was right when the peer last said hello.
     #[must_use]
-    pub fn is_peer_right(&self, peer: &NodeName) -> bool {
+    pub fn is_peer_right(&self, peer: &NodeId) -> bool {
         let Ok(median) = self.median_skew_ms() else { return false };
         let hellos = self.peers.latest_hellos();
         let skew = hellos.get(peer).map(|(_, hello, at)| hello.clock_ms.saturating_sub(at.0));

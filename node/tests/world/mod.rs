@@ -69,6 +69,8 @@ pub struct TestCluster {
     minter: TokenMinter,
     nodes: BTreeMap<&'static str, Running>,
     schedule: RetrainingSchedule,
+    /// Gives the name in the certificate of each node.
+    naming: fn(&str) -> String,
     /// The time by which all clocks are ahead of the system clock.
     ahead_ms: Arc<AtomicI64>,
     pub tapped: Tapped,
@@ -113,6 +115,10 @@ impl TestCluster {
 
     /// Starts a cluster whose training runs start on `schedule`.
     pub async fn scheduled(schedule: RetrainingSchedule) -> Self {
+        Self::with_names(schedule, str::to_owned).await
+    }
+
+    pub async fn with_names(schedule: RetrainingSchedule, naming: fn(&str) -> String) -> Self {
         let root = tempfile::tempdir().unwrap();
         let at = root.path();
         let mut bundle = TrustBundle { cluster: "test".parse().unwrap(), domains: BTreeMap::new() };
@@ -134,7 +140,7 @@ impl TestCluster {
         let nodes = BTreeMap::new();
         let ahead_ms = Arc::default();
         let mut world =
-            Self { root, net, bundle, tokens, minter, nodes, schedule, ahead_ms, tapped };
+            Self { root, net, bundle, tokens, minter, nodes, schedule, naming, ahead_ms, tapped };
         for (name, _) in NODES {
             world.revive(name).await;
         }
@@ -165,7 +171,7 @@ impl TestCluster {
         let root = self.root.path();
         let others = NODES.iter().filter(|(other, _)| *other != name);
         let seed = |(other, _): &(&str, &str)| SeedPeer {
-            name: other.parse::<NodeName>().unwrap(),
+            name: (self.naming)(other).parse::<NodeName>().unwrap(),
             peer_address: address(place(other), 7000),
         };
         NodeConfig {
@@ -195,9 +201,18 @@ impl TestCluster {
 
     /// Starts a node with the data in its directory.
     pub async fn revive(&mut self, name: &'static str) {
+        self.revive_with(name, |_| {}).await;
+    }
+
+    pub async fn revive_with(
+        &mut self,
+        name: &'static str,
+        edit: impl FnOnce(&mut NodeConfig),
+    ) -> TaskSupervisor {
         let domain = NODES.iter().find(|(node, _)| *node == name).unwrap().1;
-        let identity = identity(&self.bundle, name, domain);
-        let config = self.config(name, domain);
+        let identity = identity(&self.bundle, &(self.naming)(name), domain);
+        let mut config = self.config(name, domain);
+        edit(&mut config);
         let passport = SimIdentity::with_own_ca(identity.clone());
         let accepts = ExpectedPeer::Role(ProcessRole::Node);
         let transport = self.net.bind_transport(config.listen_peers, passport, accepts).unwrap();
@@ -214,7 +229,8 @@ impl TestCluster {
             environment: Environment { clock: self.clock(), ..Environment::from_system() },
         };
         let body = NodeCore::open(parts, tasks.child("node")).await.unwrap();
-        self.nodes.insert(name, Running { body, tasks });
+        self.nodes.insert(name, Running { body, tasks: tasks.clone() });
+        tasks
     }
 
     /// Kills a node. From now on, none of its messages reaches another node.
@@ -267,8 +283,9 @@ impl TestCluster {
         let group = "control".parse().unwrap();
         let heir =
             NODES.iter().find(|(name, _)| *name != coordinator && self.votes(name)).unwrap().0;
-        let id =
-            self.components(heir).control.view().nodes[&heir.parse::<NodeName>().unwrap()].raft_id;
+        let id = self.components(heir).control.view().nodes
+            [&self.components(heir).context.identity.node_id()]
+            .raft_id;
         let raft = self.nodes[coordinator].body.groups().get(&group).unwrap().raft();
         raft.trigger().transfer_leader(id).await.unwrap();
     }
@@ -278,7 +295,7 @@ impl TestCluster {
         placement::choose_members(&"control".parse().unwrap(), &sites)
             .voters
             .iter()
-            .any(|voter| voter.as_str() == name)
+            .any(|voter| voter.name.as_str() == name)
     }
 
     /// The training run as a node knows it.
@@ -294,7 +311,7 @@ impl TestCluster {
         NODES.iter().find(|(_, found)| *found == domain).unwrap().0
     }
 
-    fn services(&self, name: &str) -> &NodeServices {
+    pub fn services(&self, name: &str) -> &NodeServices {
         self.nodes[name].body.services()
     }
 
@@ -324,7 +341,7 @@ impl TestCluster {
         let any = self.alive().next().unwrap();
         let began = Instant::now();
         loop {
-            match self.services(any).items.put_items(items.clone()).await {
+            match self.services(any).items.put_items(items.clone(), "a test").await {
                 Ok(answer) => return assert_eq!(answer.errors, []),
                 Err(status) => {
                     assert!(began.elapsed() < Duration::from_secs(120), "{status:?}");

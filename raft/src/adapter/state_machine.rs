@@ -18,11 +18,13 @@ use super::log_storage::GroupLog;
 use super::snapshot_builder::GroupSnapshotBuilder;
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
 use crate::mutant::{Mutant, is_planted};
-use crate::snapshot::SnapshotFile;
 use crate::snapshot::dir::{SnapshotDir, SnapshotReceiver};
+use crate::snapshot::{SnapshotFile, SnapshotRows};
 use crate::store::error::StoreError;
-use crate::store::group::{AppliedUpdate, GroupStore};
-use crate::store::machine::{CommandPosition, StateChange, StateMachine, StateReader, StateView};
+use crate::store::group::{AppliedUpdate, GroupStore, check_sums, update_hash_and_count};
+use crate::store::machine::{
+    CommandPosition, KeyValue, StateChange, StateMachine, StateReader, StateView,
+};
 use crate::store::open::StateStore;
 use crate::store::state::AppliedState;
 use crate::types::{
@@ -146,6 +148,25 @@ impl GroupStateMachine {
     #[must_use]
     pub fn declined_snapshots(&self) -> u64 {
         self.inner.declined_snapshots.load(Ordering::Relaxed)
+    }
+
+    /// Shows each row of a received snapshot to `inspect`. A fault that only the installation found would end the node.
+    ///
+    /// # Errors
+    /// The error of `inspect`, or [`StoreError`] when the file is damaged or not the one announced.
+    pub fn inspect_snapshot<E: From<StoreError>>(
+        &self,
+        received: &Snapshot,
+        mut inspect: impl FnMut(&KeyValue) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (announced, rows) = self.inner.open_received(&received.meta, &received.snapshot)?;
+        let mut found = AppliedState::default();
+        for row in rows {
+            let row = row?;
+            update_hash_and_count(&mut found, &row.key, None, Some(&row.value));
+            inspect(&row)?;
+        }
+        Ok(check_sums(&found, &announced)?)
     }
 
     /// Begins to receive a snapshot of `length` bytes from a peer.
@@ -278,7 +299,11 @@ impl GroupStateMachineInner {
             && self.parts.store.data_dir().raft_id().is_multiple_of(2)
     }
 
-    fn install_snapshot(&self, meta: &SnapshotMeta, file: SnapshotFile) -> Result<(), StoreError> {
+    fn open_received(
+        &self,
+        meta: &SnapshotMeta,
+        file: &SnapshotFile,
+    ) -> Result<(AppliedState, SnapshotRows), StoreError> {
         file.verify()?;
         let (group, state, rows) = file.read_contents()?;
         if group != self.group || state.snapshot_meta() != *meta {
@@ -287,6 +312,11 @@ impl GroupStateMachineInner {
                 why: format!("it is a snapshot of {group} and not the one announced"),
             });
         }
+        Ok((state, rows))
+    }
+
+    fn install_snapshot(&self, meta: &SnapshotMeta, file: SnapshotFile) -> Result<(), StoreError> {
+        let (state, rows) = self.open_received(meta, &file)?;
         // The file is durable before the state changes. If the process is killed in between, the next start installs
         // it again.
         self.snapshots.make_current(file)?;

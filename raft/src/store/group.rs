@@ -238,7 +238,7 @@ impl GroupStore {
     }
 }
 
-fn update_hash_and_count(
+pub(crate) fn update_hash_and_count(
     state: &mut AppliedState,
     key: &[u8],
     old: Option<&Bytes>,
@@ -271,15 +271,19 @@ fn load_rows(
             bytes = 0;
         }
     }
-    if (found.hash, found.rows) != (state.hash, state.rows) {
-        let why = format!(
-            "{} rows with hash {}, not {} with {}",
-            found.rows, found.hash, state.rows, state.hash
-        );
-        return Err(StoreError::Damaged { what: "a snapshot".to_owned(), why });
-    }
+    check_sums(&found, state)?;
     write_rows(tree, &pending)?;
     tree.apply_batch(std::iter::once((STATE_KEY, Some(state.encode().as_slice()))))
+}
+
+/// Checks that the rows of a snapshot are those that its header announces.
+pub(crate) fn check_sums(found: &AppliedState, announced: &AppliedState) -> Result<(), StoreError> {
+    let AppliedState { hash, rows, .. } = announced;
+    if (&found.hash, &found.rows) == (hash, rows) {
+        return Ok(());
+    }
+    let why = format!("{} rows with hash {}, not {rows} with {hash}", found.rows, found.hash);
+    Err(StoreError::Damaged { what: "a snapshot".to_owned(), why })
 }
 
 fn write_rows(tree: &DatabaseTree, rows: &[KeyValue]) -> Result<(), StoreError> {

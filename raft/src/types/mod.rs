@@ -6,7 +6,7 @@ mod log_version;
 
 use std::fmt;
 
-use bailiwick_core::ids::{DomainId, NodeName, RegionId};
+use bailiwick_core::ids::{DomainId, NodeId, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bytes::Bytes;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
@@ -82,6 +82,12 @@ impl GroupMember {
     #[must_use]
     pub fn new(site: NodeLocation, log_version: LogVersion) -> Self {
         Self { name: site.name, domain: site.domain, region: site.region, log_version }
+    }
+
+    /// Returns the domain and the name.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        NodeId { name: self.name.clone(), domain: self.domain.clone() }
     }
 }
 

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use crate::Operation;
 use crate::tests::fake_node::{Rig, rig};
 
-const ALL: &str = "import recommend events person items:write policy:read cluster:admin";
+const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin";
 
 /// Sends a request as a user with all scopes. `expected` is the status, the error's field and a part of its message.
 async fn check(rig: &Rig, call: (&str, &str), body: &str, expected: (u16, &str, &str)) {
@@ -195,6 +195,9 @@ fn good_body(operation: Operation) -> &'static str {
         Operation::PutConsent => r#"{"consent": "granted"}"#,
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
+        Operation::Law(law) if law.is_signed() => {
+            r#"{"statement": "{}", "key": "k", "signature": "s"}"#
+        }
         _ => "",
     }
 }

@@ -7,3 +7,8 @@ pub mod floors;
 pub mod linearizable;
 pub mod pinned;
 pub mod recovers;
+
+/// The promise that no node changes what another domain has stated.
+pub const OWN_DOMAIN_ONLY: &str = "each domain speaks for itself";
+/// The promise that no answer is laxer than a change that was reported as active.
+pub const ACKNOWLEDGED_LAW: &str = "acknowledged law holds";

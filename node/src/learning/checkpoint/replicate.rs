@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{GroupId, NodeName};
+use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement;
 use bailiwick_net::{RpcMethod, RpcTarget};
 use bailiwick_proto::failure::Failure;
@@ -101,20 +101,20 @@ impl FederatedLearning {
 
     /// Chooses the nodes that get a copy, among those that may coordinate after this one. One is in this domain and
     /// one in another, if possible.
-    fn standby_coordinators(&self) -> Vec<NodeName> {
+    fn standby_coordinators(&self) -> Vec<NodeId> {
         let sites = self.control.view().sites();
         let voters = placement::choose_members(&GroupId::Control, &sites).voters;
         let mut standbys: Vec<_> = sites
             .iter()
-            .filter(|site| site.name != self.name && voters.contains(&site.name))
-            .filter(|site| self.mesh.is_connected(&site.name))
+            .filter(|site| site.node_id() != self.node && voters.contains(&site.node_id()))
+            .filter(|site| self.mesh.is_connected(&site.node_id()))
             .collect();
         standbys.sort_by_key(|site| site.domain != *self.domain());
         let mut domains = BTreeSet::new();
         let (firsts, others): (Vec<_>, Vec<_>) =
             standbys.into_iter().partition(|site| domains.insert(&site.domain));
         let standbys = firsts.into_iter().chain(others).take(REPLICA_COUNT);
-        standbys.map(|site| site.name.clone()).collect()
+        standbys.map(|site| site.node_id()).collect()
     }
 
     async fn remove_unused_checkpoints(self: &Arc<Self>) -> Result<(), Failure> {

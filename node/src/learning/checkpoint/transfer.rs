@@ -50,7 +50,7 @@ impl FederatedLearning {
         self.checkpoints.set_pending(PendingCheckpoint { run, checkpoint, write_time: None });
         let blob_store = self.checkpoints.blob_store();
         self.blob_transfer
-            .fetch_from_node(from.name(), CHECKPOINT_METHOD_ID, content, blob_store)
+            .fetch_from_node(&from.node_id(), CHECKPOINT_METHOD_ID, content, blob_store)
             .await?;
         self.checkpoints.count_arrival();
         Ok(answer)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::learning::{EmbeddingModel, QuantizationStep, TrainingRound};
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_proto::failure::Failure;
@@ -50,7 +50,7 @@ pub(crate) struct RoundWork {
 /// The coordinator's client for one participant of a session.
 pub(crate) struct ParticipantClient {
     domain: DomainId,
-    node: NodeName,
+    node: NodeId,
     shape: (usize, usize),
     link: ParticipantLink,
 }
@@ -62,10 +62,10 @@ enum ParticipantLink {
 
 /// The failure of a participant, with its domain and node.
 #[derive(Debug, thiserror::Error)]
-#[error("{domain} ({node}): {failure}")]
+#[error("{node}: {failure}")]
 pub(crate) struct ParticipantError {
     pub(crate) domain: DomainId,
-    pub(crate) node: NodeName,
+    pub(crate) node: NodeId,
     pub(crate) failure: Failure,
 }
 
@@ -83,10 +83,10 @@ impl ParticipantClient {
         learning: &Arc<FederatedLearning>,
         setup: &SessionSetup,
         domain: &DomainId,
-        node: &NodeName,
+        node: &NodeId,
     ) -> Result<Self, ParticipantError> {
         let begun = async {
-            match *node == learning.name {
+            match *node == learning.node {
                 true => {
                     let (session, numbering) = (setup.session.clone(), setup.numbering.clone());
                     let participant =
@@ -185,7 +185,7 @@ async fn connect_remote(
     learning: &FederatedLearning,
     setup: &SessionSetup,
     domain: &DomainId,
-    node: &NodeName,
+    node: &NodeId,
 ) -> Result<ParticipantLink, Failure> {
     let link =
         learning.mesh.get_or_dial(node).await.map_err(|error| unavailable_failure(&error))?;
@@ -209,7 +209,11 @@ fn setup_to_proto(setup: &SessionSetup) -> LearnBegin {
     LearnBegin {
         run: session.run.clone(),
         session: session.id.to_vec(),
-        parties: session.participants.iter().map(|(d, n)| (d.to_string(), n.to_string())).collect(),
+        parties: session
+            .participants
+            .iter()
+            .map(|(d, n)| (d.to_string(), n.name.to_string()))
+            .collect(),
         items: to_u32(setup.numbering.len()),
         dimensions: to_u32(setup.dimensions),
         person_items_max: to_u32(setup.person_items_max),

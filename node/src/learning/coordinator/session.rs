@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::learning::{
     LearningError, PopulationStats, PrivacyBudget, QuantizationStep, QuantizedUpdate, TrainingRun,
 };
@@ -61,20 +61,19 @@ impl From<LearningError> for SessionError {
 impl RunCoordinator {
     /// Chooses the node that represents each domain. The coordinator's own domain gets this node. Any other domain
     /// gets a connected node, and another one after each failure.
-    fn select_participants(&self) -> BTreeMap<DomainId, NodeName> {
+    fn select_participants(&self) -> BTreeMap<DomainId, NodeId> {
         let view = self.learning.control.view();
         let mut participants = BTreeMap::new();
         for domain in view.domains.keys() {
             let failures = self.failures.get(domain).copied().unwrap_or_default();
             let own = domain == self.learning.domain();
-            let nodes = view.nodes.values().map(|node| &node.site);
-            let mut nodes: Vec<&NodeName> = nodes
-                .filter(|site| site.domain == *domain)
-                .map(|site| &site.name)
+            let nodes = view.nodes.keys();
+            let mut nodes: Vec<&NodeId> = nodes
+                .filter(|node| node.domain == *domain)
                 .filter(|name| own || self.learning.mesh.is_connected(name))
                 .collect();
             if own {
-                nodes = vec![&self.learning.name];
+                nodes = vec![&self.learning.node];
             }
             let at = usize::try_from(failures).ok().and_then(|at| at.checked_rem(nodes.len()));
             let node = at.and_then(|at| nodes.get(at));
@@ -179,7 +178,7 @@ impl RunCoordinator {
 
     fn prepare_session(
         &self,
-        participants: BTreeMap<DomainId, NodeName>,
+        participants: BTreeMap<DomainId, NodeId>,
     ) -> Result<SessionSetup, Failure> {
         let mut id = [0; 16];
         let drawn = SystemRandom::new().fill(&mut id);

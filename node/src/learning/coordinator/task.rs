@@ -3,19 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::{
-    ControlCommand, ControlOutcome, LearningPhase, LearningRun, StartLearning,
-};
-use prost::Message as _;
+use bailiwick_proto::store::{LearningPhase, LearningRun, StartLearning};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::schedule::{RetrainingSchedule, TrainingStatus};
-use crate::control;
 use crate::learning::coordinator::run::coordinate_run;
 use crate::learning::default_options;
 use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
@@ -104,17 +99,6 @@ impl FederatedLearning {
     /// # Errors
     /// [`Failure`] if the group refuses the change, or can't be reached.
     pub async fn propose_control_change(&self, change: Change) -> Result<(), Failure> {
-        let command = ControlCommand { format: control::FORMAT, at_ms: 0, change: Some(change) };
-        let group = self.control_group()?;
-        let done = group.propose(command.encode_to_vec().into(), CALL_TIMEOUT).await?;
-        // The next read on this node must see the change.
-        group.wait_applied(done.log_index, CALL_TIMEOUT).await?;
-        let outcome = ControlOutcome::decode(done.outcome);
-        let outcome =
-            outcome.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
-        match outcome.refused.as_str() {
-            "" => Ok(()),
-            why => Err(Failure::new(ErrorKind::Refused, why)),
-        }
+        self.control_client.commit(change, "the coordinator of training").await
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, NodeName, UnixMillis};
+use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::learning::{
     ContrastiveParams, EmbeddingModel, InteractionMatrix, TrainingRound,
 };
@@ -29,7 +29,7 @@ pub(crate) struct TrainingSession {
     pub(crate) id: SessionId,
     pub(crate) run: Vec<u8>,
     /// The node that represents each domain.
-    pub(crate) participants: BTreeMap<DomainId, NodeName>,
+    pub(crate) participants: BTreeMap<DomainId, NodeId>,
 }
 
 /// This node, as the representative of its domain.
@@ -73,7 +73,7 @@ impl Participant {
         session: TrainingSession,
         numbering: Arc<ItemNumbering>,
     ) -> Result<Self, Failure> {
-        if session.participants.get(learning.domain()) != Some(&learning.name) {
+        if session.participants.get(learning.domain()) != Some(&learning.node) {
             let words = "this node does not speak for its domain in that session";
             return Err(Failure::new(ErrorKind::Refused, words));
         }

@@ -120,7 +120,7 @@ fn session_from_proto(begin: LearnBegin) -> Result<TrainingSession, Failure> {
     }
     let bad = |error: bailiwick_core::ids::IdError| invalid_failure(error.to_string());
     let participant = |(domain, node): (String, String)| {
-        Ok((domain.parse().map_err(bad)?, node.parse().map_err(bad)?))
+        Ok((domain.parse().map_err(bad)?, format!("{domain}/{node}").parse().map_err(bad)?))
     };
     let participants: Result<BTreeMap<_, _>, Failure> =
         begin.parties.into_iter().map(participant).collect();

@@ -1,0 +1,323 @@
+//! The chain of accepted statements, and the state that follows from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId, UnixMillis};
+use bailiwick_core::policy::{PackSet, Suspension};
+use bailiwick_proto::peer::LedgerHead;
+use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::statement_body::Content;
+use bailiwick_proto::store::{DomainStatement, FirstStaff, LedgerEntry, StatementBody};
+use jiff::civil::Date;
+use prost::Message as _;
+
+use crate::draft::{DraftPhase, DraftRecord, LawChange, SuspensionPhase, SuspensionRecord};
+use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
+use crate::refusal::require;
+use crate::registry::NodeRegistry;
+use crate::signing::domain::statement_message;
+use crate::signing::keys::hash_parts;
+use crate::staff::DomainStaff;
+use crate::{DomainRecord, LedgerRefusal, NodeRecord, PublicKey, sha256_hex};
+
+/// The domain that makes a statement, and the time by its clocks.
+pub(crate) struct StatementOrigin {
+    pub(crate) domain: DomainId,
+    pub(crate) at: UnixMillis,
+    pub(crate) day: Date,
+}
+
+/// The findings about a statement that the ledger takes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum StatementVerdict {
+    Accepted,
+    /// The statement drafts a change that is nowhere laxer.
+    Tightening,
+    /// The statement should start a draft that no longer fits, for this reason.
+    Lapsed(String),
+}
+
+#[derive(Debug)]
+pub(crate) struct ChainedEntry {
+    pub(crate) entry: LedgerEntry,
+    /// The hash of the unsigned rows and of all entries up to this one.
+    digest: [u8; 32],
+}
+
+/// The statements of all domains, in the order of the control group's log.
+#[derive(Debug, Clone, Default)]
+pub struct Ledger {
+    /// The hash of each row from before the first statement, by its key.
+    unsigned_rows: BTreeMap<Vec<u8>, [u8; 32]>,
+    pub(crate) entries: Vec<Arc<ChainedEntry>>,
+    pub(crate) domain_keys: BTreeMap<DomainId, PublicKey>,
+    pub(crate) registry: NodeRegistry,
+    pub(crate) packs: PackArchive,
+    pub(crate) claims: BTreeMap<Jurisdiction, DomainId>,
+    pub(crate) staff: BTreeMap<DomainId, DomainStaff>,
+    pub(crate) staff_statement_ids: BTreeSet<String>,
+    pub(crate) drafts: BTreeMap<String, DraftRecord>,
+    pub(crate) suspensions: BTreeMap<String, SuspensionRecord>,
+}
+
+pub(crate) fn open_statement(
+    statement: &DomainStatement,
+) -> Result<(StatementOrigin, Option<Content>), LedgerRefusal> {
+    let domain = statement.domain.parse().map_err(|e| LedgerRefusal::invalid("domain", e))?;
+    let body = StatementBody::decode(statement.body.as_slice());
+    let body = body.map_err(|error| LedgerRefusal::invalid("body", error))?;
+    let at = UnixMillis(body.at_ms);
+    let day = at.utc_date().ok_or_else(|| LedgerRefusal::invalid("at_ms", "it is no date"))?;
+    Ok((StatementOrigin { domain, at, day }, body.content))
+}
+
+impl Ledger {
+    /// Decides whether a statement counts. Returns the entry for [`Ledger::record`].
+    ///
+    /// # Errors
+    /// [`LedgerRefusal`] with the first rule that the statement breaks.
+    pub fn judge(&self, statement: &DomainStatement) -> Result<LedgerEntry, LedgerRefusal> {
+        let (origin, content) = open_statement(statement)?;
+        let key = match (self.domain_key(&origin.domain), &content) {
+            (Some(key), _) => key,
+            (None, Some(Content::Join(key))) => PublicKey::from_slice(key)?,
+            (None, _) => return Err(LedgerRefusal::UnknownDomain(origin.domain)),
+        };
+        key.verify(&statement_message(statement), &statement.signature)?;
+        let mut earlier =
+            self.entries.iter().filter_map(|chained| chained.entry.statement.as_ref());
+        let is_new =
+            earlier.all(|other| other.domain != statement.domain || other.body != statement.body);
+        require(is_new, LedgerRefusal::AlreadyStated)?;
+        let entry = LedgerEntry { statement: Some(statement.clone()), ..LedgerEntry::default() };
+        Ok(match self.judge_content(&origin, &content.ok_or(LedgerRefusal::NewerRelease)?)? {
+            StatementVerdict::Accepted => entry,
+            StatementVerdict::Tightening => LedgerEntry { tightening: true, ..entry },
+            StatementVerdict::Lapsed(reason) => LedgerEntry { lapse_reason: Some(reason), ..entry },
+        })
+    }
+
+    fn judge_content(
+        &self,
+        origin: &StatementOrigin,
+        content: &Content,
+    ) -> Result<StatementVerdict, LedgerRefusal> {
+        let domain = &origin.domain;
+        match content {
+            Content::Join(_) => {
+                require(self.domain_key(domain).is_none(), LedgerRefusal::AlreadyStated)?
+            }
+            Content::Settings(settings) => self.registry.check_settings(domain, settings)?,
+            Content::Node(node) => self.registry.check_node(domain, node)?,
+            Content::PackFile(pack) => self.check_pack_file(domain, &pack.source)?,
+            Content::FirstStaff(first) => {
+                require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;
+                DomainStaff::from_first_keys(first)?;
+                parse_claims(first)?.iter().try_for_each(|p| self.check_not_foreign(domain, p))?;
+            }
+            Content::Staff(signed) => return self.check_staff_statement(origin, signed),
+            Content::Start(draft) => return self.check_start(origin, draft),
+            Content::Settle(reached) => {
+                let ends_some =
+                    self.spreading_positions(domain).any(|position| position <= *reached);
+                require(ends_some, LedgerRefusal::AlreadyStated)?;
+            }
+        }
+        Ok(StatementVerdict::Accepted)
+    }
+
+    /// Adds an entry that [`Ledger::judge`] returned, now or before a restart.
+    ///
+    /// # Errors
+    /// [`LedgerRefusal::NewerRelease`] if this release can't read the entry. The ledger is of no use then.
+    pub fn record(&mut self, entry: LedgerEntry) -> Result<(), LedgerRefusal> {
+        self.record_content(&entry).ok_or(LedgerRefusal::NewerRelease)?;
+        let digest = hash_parts(&[&self.head().digest, &entry.encode_to_vec()]);
+        self.entries.push(Arc::new(ChainedEntry { entry, digest }));
+        Ok(())
+    }
+
+    fn record_content(&mut self, entry: &LedgerEntry) -> Option<()> {
+        let (origin, content) = open_statement(entry.statement.as_ref()?).ok()?;
+        let domain = &origin.domain;
+        match content? {
+            Content::Join(key) => {
+                self.domain_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
+                self.evict_squatters(domain);
+            }
+            Content::Settings(settings) => {
+                self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
+            }
+            Content::Node(node) => self.registry.put_node(NodeRecord::from_proto(&node)?),
+            Content::PackFile(pack) => {
+                self.record_pack_file(domain, parse_pack(&pack.source).ok()?)
+            }
+            Content::FirstStaff(first) => {
+                self.staff.insert(domain.clone(), DomainStaff::from_first_keys(&first).ok()?);
+                let places = parse_claims(&first).ok()?;
+                self.claims.extend(places.into_iter().map(|place| (place, domain.clone())));
+            }
+            Content::Staff(signed) => {
+                self.record_staff_statement(&origin, &signed, entry.tightening)?
+            }
+            Content::Start(draft) => match entry.lapse_reason.clone() {
+                Some(reason) => self.drafts.get_mut(&draft)?.phase = DraftPhase::Lapsed(reason),
+                None => self.start_draft(&draft)?,
+            },
+            Content::Settle(reached) => self.settle_changes(domain, reached),
+        }
+        Some(())
+    }
+
+    /// Adds a pack, node or domain from before the first statement. Other rows are none of the ledger's.
+    pub fn record_unsigned(&mut self, key: &[u8], row: &Row) {
+        match row {
+            Row::Pack(pack) => match parse_pack(&pack.source) {
+                Ok(file) => {
+                    let (origin, phase) = (PackOrigin::Unsigned, PackPhase::Settled);
+                    self.packs.insert(StoredPack { file, origin, phase, position: 0 });
+                }
+                Err(_) => self.packs.insert_unreadable(&pack.source),
+            },
+            Row::Node(node) => {
+                // Such rows have the bare name as their key.
+                self.registry.nodes.retain(|id, _| id.name.as_str() != node.name);
+                self.registry
+                    .nodes
+                    .extend(NodeRecord::from_proto(node).map(|r| (r.site.node_id(), r)));
+            }
+            Row::Domain(settings) => {
+                self.registry.domains.extend(DomainRecord::from_proto(settings))
+            }
+            _ => return,
+        }
+        let mut bytes = Vec::new();
+        row.encode(&mut bytes);
+        self.unsigned_rows.insert(key.to_vec(), hash_parts(&[key, &bytes]));
+    }
+
+    /// Returns the number of statements.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.entries.len() as u64
+    }
+
+    /// Returns the number of statements, and a hash of the whole ledger.
+    #[must_use]
+    pub fn head(&self) -> LedgerHead {
+        let unsigned =
+            || hash_parts(&Vec::from_iter(self.unsigned_rows.values().map(|h| h.as_slice())));
+        let digest = self.entries.last().map_or_else(unsigned, |last| last.digest);
+        LedgerHead { position: self.position(), digest: digest.to_vec() }
+    }
+
+    /// Returns whether this ledger begins with the whole of another one.
+    #[must_use]
+    pub fn extends(&self, other: &LedgerHead) -> bool {
+        let Some(last) = other.position.checked_sub(1) else { return true };
+        let own = usize::try_from(last).ok().and_then(|last| self.entries.get(last));
+        own.is_some_and(|own| own.digest == *other.digest)
+    }
+
+    /// Returns the key with which a domain's nodes sign.
+    #[must_use]
+    pub fn domain_key(&self, domain: &DomainId) -> Option<PublicKey> {
+        self.domain_keys.get(domain).copied()
+    }
+
+    /// Returns the name by which staff address a domain. It differs between clusters, even if they share a name.
+    #[must_use]
+    pub fn audience(&self, domain: &DomainId) -> String {
+        let fingerprint = self.domain_key(domain).map(|key| sha256_hex(&key.0)).unwrap_or_default();
+        format!("{domain}@{fingerprint:.16}")
+    }
+
+    /// Returns whether a domain has policy keys.
+    #[must_use]
+    pub fn has_staff(&self, domain: &DomainId) -> bool {
+        self.staff.contains_key(domain)
+    }
+
+    /// Returns all nodes.
+    #[must_use]
+    pub fn nodes(&self) -> &BTreeMap<NodeId, NodeRecord> {
+        &self.registry.nodes
+    }
+
+    /// Returns the settings of all domains.
+    #[must_use]
+    pub fn domains(&self) -> &BTreeMap<DomainId, DomainRecord> {
+        &self.registry.domains
+    }
+
+    /// Returns the node that registered with a Raft id, now or earlier.
+    #[must_use]
+    pub fn find_holder(&self, raft_id: u64) -> Option<&NodeId> {
+        self.registry.find_holder(raft_id)
+    }
+
+    /// Returns the files of the packs up to a schema, without withdrawn ones.
+    #[must_use]
+    pub fn pack_sources(&self, schema_max: u32) -> Vec<String> {
+        let readable = self.packs.current_sources().filter(|(schema, _)| *schema <= schema_max);
+        readable.map(|(_, text)| text.to_owned()).collect()
+    }
+
+    /// Returns the packs and suspensions that decide requests.
+    #[must_use]
+    pub fn law_in_force(&self) -> PackSet {
+        self.packs.in_force().with_suspensions(&self.suspensions_except(None))
+    }
+
+    fn suspensions_except(&self, lifted: Option<&String>) -> Vec<Suspension> {
+        let others = self.suspensions.iter().filter(|(id, _)| Some(*id) != lifted);
+        let holding = others.filter(|(_, record)| record.phase != SuspensionPhase::Lifted);
+        holding.map(|(_, record)| record.rule.clone()).collect()
+    }
+
+    /// Returns the law without and with a draft, and the first day on which they may differ. For a draft that has
+    /// started, the first is the law as if it had not.
+    ///
+    /// # Errors
+    /// [`LedgerRefusal`] if the domain has no such draft.
+    pub fn compare_draft(
+        &self,
+        domain: &DomainId,
+        id: &str,
+        today: Date,
+    ) -> Result<([PackSet; 2], Date), LedgerRefusal> {
+        let change = &self.find_draft(domain, id)?.change;
+        let (mut before, after) = (self.packs.clone(), self.packs_after(change));
+        // Packs are compared without suspensions. Those would hide what a loosening allows after their end.
+        let (mut suspended_before, mut suspended_after, mut day) = (Vec::new(), Vec::new(), today);
+        match change {
+            LawChange::Pack(file) => {
+                before.remove_where(|stored| stored.origin == PackOrigin::Draft(id.to_owned()));
+                day = day.max(file.effective_from());
+            }
+            LawChange::Withdraw(pack, version) => {
+                before.set_phase(pack, *version, PackPhase::Settled);
+                day = before.get(pack, *version).map_or(day, |s| day.max(s.file.effective_from()));
+            }
+            LawChange::Lift(lifted) => {
+                suspended_after = self.suspensions_except(Some(lifted));
+                suspended_before.clone_from(&suspended_after);
+                suspended_before.extend(self.suspensions.get(lifted).map(|s| s.rule.clone()));
+            }
+            LawChange::Claim(_) => {}
+        }
+        let before = before.newest().set.with_suspensions(&suspended_before);
+        Ok(([before, after.newest().set.with_suspensions(&suspended_after)], day))
+    }
+}
+
+fn parse_claims(first: &FirstStaff) -> Result<Vec<Jurisdiction>, LedgerRefusal> {
+    let parse = |place: &String| place.parse().map(|place: Jurisdiction| place.to_canonical());
+    first
+        .places
+        .iter()
+        .map(parse)
+        .collect::<Result<_, _>>()
+        .map_err(|e| LedgerRefusal::invalid("places", e))
+}

@@ -1,0 +1,30 @@
+//! The ledger: signed statements about packs, keys and nodes, and the state that follows from them.
+//!
+//! Raft gives statements their order, and signatures give them their authority. The nodes of a domain sign for its
+//! machines ([`DomainSigner`]). Its staff sign for its law ([`StaffStatement`]), with keys that no node holds.
+//!
+//! [`Ledger::judge`] decides by the earlier statements alone. It reads no file and no clock, so every replica comes to
+//! the same result. A leader of another domain can hold a statement back, but can't make one.
+
+mod changes;
+mod draft;
+mod ledger;
+mod owners;
+mod packs;
+mod refusal;
+mod registry;
+mod report;
+mod signing;
+mod staff;
+#[cfg(test)]
+mod tests;
+
+pub use ledger::Ledger;
+pub use refusal::LedgerRefusal;
+pub use registry::{DomainRecord, NodeRecord};
+pub use signing::domain::{DomainSigner, ProvenBytes, read_joining_key};
+pub use signing::keys::{PublicKey, SigningKey, sha256_hex};
+pub use signing::owners_file::{DomainOwners, OWNERS_FILE, OwnersFile};
+pub use signing::statement::{
+    DraftChange, KeyGrant, STATEMENT_PREFIX, StaffAction, StaffRole, StaffStatement,
+};

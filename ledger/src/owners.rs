@@ -1,0 +1,131 @@
+//! The owners of places, and the packs that nodes take from their `policies_dir`.
+//!
+//! A place belongs to the domain where its first pack lets its people live. Else it belongs to the domain that claimed
+//! it, else to the domain of its name: `EU` to `eu`. A place includes its parts and all its spellings.
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::{DomainId, Jurisdiction};
+use bailiwick_core::policy::PackFile;
+
+use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
+use crate::refusal::require;
+use crate::registry::require_own;
+use crate::{Ledger, LedgerRefusal};
+
+fn list_codes(file: &PackFile) -> impl Iterator<Item = &Jurisdiction> {
+    std::iter::once(file.pack()).chain(file.codes())
+}
+
+/// Returns the domain that is named like the place's country or union.
+fn namesake_domain(place: &Jurisdiction) -> Option<DomainId> {
+    place.to_canonical().prefixes().last()?.to_ascii_lowercase().parse().ok()
+}
+
+impl Ledger {
+    fn is_member(&self, domain: &DomainId) -> bool {
+        self.domain_keys.contains_key(domain) || self.registry.domains.contains_key(domain)
+    }
+
+    /// Returns the domain that may change the law of a place.
+    #[must_use]
+    pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {
+        let canonical = place.to_canonical();
+        let mut codes = place.prefixes().chain(canonical.prefixes());
+        let stated = codes.find_map(|code| self.find_stated_owner(code));
+        stated.cloned().or_else(|| namesake_domain(place).filter(|domain| self.is_member(domain)))
+    }
+
+    fn find_stated_owner(&self, code: &str) -> Option<&DomainId> {
+        let is_code = |other: &Jurisdiction| other.as_str().eq_ignore_ascii_case(code);
+        let packs = self.packs.iter().filter(|stored| list_codes(&stored.file).any(is_code));
+        let mut homes = packs.filter_map(|stored| self.packs.home_domain(&stored.file));
+        let claim = || self.claims.iter().find(|(place, _)| is_code(place)).map(|(_, owner)| owner);
+        homes.find(|domain| self.is_member(domain)).or_else(claim)
+    }
+
+    pub(crate) fn check_not_foreign(
+        &self,
+        signer: &DomainId,
+        place: &Jurisdiction,
+    ) -> Result<(), LedgerRefusal> {
+        self.find_owner(place).map_or(Ok(()), |owner| require_own(signer, &owner, place.as_str()))
+    }
+
+    pub(crate) fn check_owner(
+        &self,
+        signer: &DomainId,
+        place: &Jurisdiction,
+    ) -> Result<(), LedgerRefusal> {
+        let owner = self.find_owner(place).ok_or(LedgerRefusal::UnownedPlace(place.clone()))?;
+        require_own(signer, &owner, place.as_str())
+    }
+
+    /// Checks that a pack touches no other domain: not by its codes, its parent, or the home that it gives its people.
+    pub(crate) fn check_pack_scope(
+        &self,
+        signer: &DomainId,
+        file: &PackFile,
+    ) -> Result<(), LedgerRefusal> {
+        let mut places = list_codes(file).chain(file.parent());
+        places.try_for_each(|place| self.check_not_foreign(signer, place))?;
+        let home = self.packs.home_domain(file).filter(|home| self.is_member(home));
+        home.map_or(Ok(()), |home| require_own(signer, home, "the home that the pack names"))
+    }
+
+    pub(crate) fn check_pack_file(
+        &self,
+        signer: &DomainId,
+        source: &str,
+    ) -> Result<(), LedgerRefusal> {
+        let file = parse_pack(source)?;
+        let mut next = self.without_stand_ins(signer, file.pack());
+        let stored = next.get(file.pack(), file.version());
+        require(stored.is_none_or(|s| s.file.hash() != file.hash()), LedgerRefusal::AlreadyStated)?;
+        self.check_pack_scope(signer, &file)?;
+        require(!self.staff.contains_key(signer), LedgerRefusal::HasStaff(signer.clone()))?;
+        next.check_version(&file)?;
+        next.insert(self.file_to_stored(signer, file));
+        self.packs.check_successor(&next)
+    }
+
+    pub(crate) fn record_pack_file(&mut self, signer: &DomainId, file: Arc<PackFile>) {
+        self.packs = self.without_stand_ins(signer, file.pack());
+        self.packs.insert(self.file_to_stored(signer, file));
+    }
+
+    fn file_to_stored(&self, signer: &DomainId, file: Arc<PackFile>) -> StoredPack {
+        let origin = PackOrigin::File(signer.clone());
+        StoredPack { file, origin, phase: PackPhase::Settled, position: self.position() + 1 }
+    }
+
+    /// Returns the archive without the files that others supplied for a place and its parts, before its owner joined.
+    fn without_stand_ins(&self, signer: &DomainId, place: &Jurisdiction) -> PackArchive {
+        let mut packs = self.packs.clone();
+        if self.find_owner(place).as_ref() == Some(signer) {
+            let is_part = |code: &Jurisdiction| code.is_within(place);
+            packs.remove_where(|stored| {
+                is_foreign_file(stored, signer)
+                    && list_codes(&stored.file).any(is_part)
+                    && self.find_owner(stored.file.pack()).as_ref() == Some(signer)
+            });
+        }
+        packs
+    }
+
+    /// Removes the files by which a domain that started earlier took the places of `domain`.
+    pub(crate) fn evict_squatters(&mut self, domain: &DomainId) {
+        let before = self.packs.clone();
+        let is_namesake = |place: &Jurisdiction| namesake_domain(place).as_ref() == Some(domain);
+        self.claims.retain(|place, _| !is_namesake(place));
+        self.packs.remove_where(|stored| {
+            is_foreign_file(stored, domain)
+                && list_codes(&stored.file).any(is_namesake)
+                && before.home_domain(&stored.file) != Some(domain)
+        });
+    }
+}
+
+fn is_foreign_file(stored: &StoredPack, domain: &DomainId) -> bool {
+    matches!(&stored.origin, PackOrigin::File(supplier) if supplier != domain)
+}

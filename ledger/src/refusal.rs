@@ -1,0 +1,102 @@
+//! The reasons why the ledger does not take a statement.
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, Jurisdiction};
+use bailiwick_proto::failure::Failure;
+
+use crate::StaffRole;
+
+/// The reason why a statement changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum LedgerRefusal {
+    /// Several nodes state the same, and each retries. So this is no fault.
+    #[error("the ledger says this already")]
+    AlreadyStated,
+    #[error("the statement is of a newer release")]
+    NewerRelease,
+    #[error("{field}: {problem}")]
+    Invalid { field: &'static str, problem: String },
+    #[error("there is no such {0}; GET /v1/policies/status lists them")]
+    NotFound(&'static str),
+
+    #[error("the change is not signed")]
+    Unsigned,
+    #[error("the signature does not fit the content and the key")]
+    WrongSignature,
+    #[error("this signed statement was used before; sign a new one")]
+    Replayed,
+    #[error("domain {0} has not stated its key yet")]
+    UnknownDomain(DomainId),
+    #[error(
+        "domain {0} has no policy key yet; put the first ones into owners.toml and restart a node"
+    )]
+    NoStaff(DomainId),
+    #[error("domain {0} has policy keys, so files change nothing; use `bailiwick policy draft`")]
+    HasStaff(DomainId),
+    #[error("the key is not one of this domain's; a person with the role `keys` can add it")]
+    UnknownKey,
+    #[error("the key was revoked")]
+    RevokedKey,
+    #[error("the key lacks the role `{}`", .0.as_str())]
+    MissingRole(StaffRole),
+    #[error("only the author may submit a draft")]
+    NotTheAuthor,
+    #[error("the author can't approve a draft; ask another person")]
+    SelfApproval,
+    #[error("{what} belongs to domain {owner}")]
+    ForeignProperty { what: String, owner: DomainId },
+    #[error("no domain owns {0}; claim the place first")]
+    UnownedPlace(Jurisdiction),
+
+    #[error("the draft's state is `{found}`, and this step needs `{needed}`")]
+    OutOfOrder { found: &'static str, needed: &'static str },
+    #[error("the draft has {found} of {needed} approvals")]
+    TooFewApprovals { found: usize, needed: usize },
+    #[error("{pack} has had version {highest}; give the new one a higher number")]
+    OlderVersion { pack: Jurisdiction, highest: u32 },
+    #[error("the law has changed since this draft was written; write a new one")]
+    Outdated,
+    #[error("{0}")]
+    Conflict(String),
+}
+
+impl LedgerRefusal {
+    pub(crate) fn invalid(field: &'static str, problem: impl ToString) -> Self {
+        Self::Invalid { field, problem: problem.to_string() }
+    }
+
+    /// Returns the error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } | Self::NewerRelease => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::UnknownDomain(_) => ErrorKind::Unavailable,
+            Self::AlreadyStated
+            | Self::Replayed
+            | Self::OutOfOrder { .. }
+            | Self::TooFewApprovals { .. }
+            | Self::OlderVersion { .. }
+            | Self::Outdated
+            | Self::Conflict(_) => ErrorKind::Stale,
+            _ => ErrorKind::Refused,
+        }
+    }
+}
+
+impl From<LedgerRefusal> for Failure {
+    fn from(refusal: LedgerRefusal) -> Self {
+        match &refusal {
+            LedgerRefusal::Invalid { field, .. } => {
+                Self::invalid_field(*field, refusal.to_string())
+            }
+            _ => Self::new(refusal.kind(), refusal.to_string()),
+        }
+    }
+}
+
+/// Refuses unless `condition` holds.
+pub(crate) fn require(condition: bool, refusal: LedgerRefusal) -> Result<(), LedgerRefusal> {
+    if condition { Ok(()) } else { Err(refusal) }
+}

@@ -1,0 +1,4 @@
+//! The ledger in the messages of the public interface.
+
+mod log;
+mod status;

@@ -1,0 +1,81 @@
+//! The keys of one domain's staff.
+
+use std::collections::BTreeMap;
+
+use bailiwick_proto::store::FirstStaff;
+
+use crate::refusal::require;
+use crate::{KeyGrant, LedgerRefusal, PublicKey, StaffRole};
+
+/// The time from the activation of a loosening to its start.
+pub(crate) const LOOSENING_WAIT_SECONDS: u32 = 24 * 60 * 60;
+const HANDLE_BYTES_MAX: usize = 64;
+
+#[derive(Debug, Clone)]
+pub(crate) struct StaffKey {
+    pub(crate) grant: KeyGrant,
+    pub(crate) added_by: Option<String>,
+    pub(crate) is_revoked: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct DomainStaff {
+    pub(crate) keys: BTreeMap<PublicKey, StaffKey>,
+    pub(crate) wait_seconds: u32,
+}
+
+impl DomainStaff {
+    pub(crate) fn from_first_keys(first: &FirstStaff) -> Result<Self, LedgerRefusal> {
+        let mut staff = Self { keys: BTreeMap::new(), wait_seconds: first.wait_seconds };
+        for key in &first.keys {
+            let roles = key.roles.iter().map(|role| role.parse()).collect::<Result<_, _>>()?;
+            let grant = KeyGrant { person: key.person.clone(), key: key.key.parse()?, roles };
+            staff.check_new_key(&grant)?;
+            staff.add_key(grant, None);
+        }
+        let words = "give one key the role `keys`, or no key can ever be replaced";
+        require(staff.key_managers().next().is_some(), LedgerRefusal::invalid("roles", words))?;
+        Ok(staff)
+    }
+
+    /// Returns the rights of a key that may sign.
+    pub(crate) fn find_signer(&self, key: &PublicKey) -> Result<&KeyGrant, LedgerRefusal> {
+        let found = self.keys.get(key).ok_or(LedgerRefusal::UnknownKey)?;
+        require(!found.is_revoked, LedgerRefusal::RevokedKey).map(|()| &found.grant)
+    }
+
+    pub(crate) fn check_new_key(&self, grant: &KeyGrant) -> Result<(), LedgerRefusal> {
+        // Handles that look alike would let one person pass for two.
+        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-@".contains(c);
+        let is_handle = (1..=HANDLE_BYTES_MAX).contains(&grant.person.len())
+            && grant.person.chars().all(is_plain);
+        let words = format!("a handle has 1 to {HANDLE_BYTES_MAX} of a-z, 0-9 and ._-@");
+        require(is_handle, LedgerRefusal::invalid("person", words))?;
+        let words = "the key was added before; make a new one";
+        require(!self.keys.contains_key(&grant.key), LedgerRefusal::Conflict(words.into()))
+    }
+
+    pub(crate) fn add_key(&mut self, grant: KeyGrant, added_by: Option<String>) {
+        self.keys.insert(grant.key, StaffKey { grant, added_by, is_revoked: false });
+    }
+
+    pub(crate) fn check_revocation(&self, key: &PublicKey) -> Result<(), LedgerRefusal> {
+        self.find_signer(key).map_err(|_| LedgerRefusal::NotFound("valid key"))?;
+        let words = "this is the last key with the role `keys`; add another one first";
+        require(
+            self.key_managers().any(|other| other != key),
+            LedgerRefusal::Conflict(words.into()),
+        )
+    }
+
+    fn key_managers(&self) -> impl Iterator<Item = &PublicKey> {
+        let valid = self.keys.values().filter(|key| !key.is_revoked).map(|key| &key.grant);
+        valid.filter(|grant| grant.roles.contains(&StaffRole::Keys)).map(|grant| &grant.key)
+    }
+}
+
+impl KeyGrant {
+    pub(crate) fn require_role(&self, role: StaffRole) -> Result<(), LedgerRefusal> {
+        require(self.roles.contains(&role), LedgerRefusal::MissingRole(role))
+    }
+}

@@ -1,0 +1,266 @@
+//! The gate through which every message of a peer passes on its way to Raft.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_core::placement::NodeLocation;
+use bailiwick_ledger::read_joining_key;
+use bailiwick_net::TrustBundle;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::control_command::Change;
+use bailiwick_proto::store::{DomainStatement, ProvenCommand};
+use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::store::machine::CommandDecodeError;
+use bailiwick_raft::types::{Entry, GroupMember, LogVersion, Snapshot, TypeConfig, Vote};
+use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::AppendEntriesRequest;
+use prost::Message as _;
+
+use super::log_order::{are_consecutive, fits_history, is_within_bound};
+use super::proofs::KEY_ROW_PREFIX;
+use super::sender::{KnownMember, check_sender};
+use super::{RefusalCounters, RefusalKind};
+use crate::catalog::{check_catalog_proposal, decode_catalog_command};
+use crate::cluster::{RaftGroup, RaftGroups};
+use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
+use crate::environment::Clock;
+
+/// A replica that a leader confirmed within this time counts as current. Replicas ask once a second.
+const CURRENT_AGE_MAX: Duration = Duration::from_millis(1500);
+
+type AuditResult = Result<(), Box<dyn std::error::Error>>;
+
+/// Checks the messages of peers, and counts those that it refuses.
+pub struct MessageGate {
+    trusted_keys: BTreeMap<String, [u8; 32]>,
+    control: Arc<ControlState>,
+    refusals: Arc<RefusalCounters>,
+    clock: Clock,
+}
+
+fn is_current(group: &RaftGroup) -> bool {
+    group.staleness().is_some_and(|age| age <= CURRENT_AGE_MAX)
+}
+
+impl MessageGate {
+    /// Creates a gate that knows the domains of `bundle`.
+    #[must_use]
+    pub fn new(
+        bundle: &TrustBundle,
+        control: Arc<ControlState>,
+        refusals: Arc<RefusalCounters>,
+        clock: Clock,
+    ) -> Self {
+        let keys = bundle.domains.iter().map(|(name, trust)| (name.to_string(), trust.receipt_key));
+        Self { trusted_keys: keys.collect(), control, refusals, clock }
+    }
+
+    /// Checks the term of a request or an answer.
+    pub(crate) fn check_term(
+        &self,
+        group: &GroupId,
+        from: &NodeId,
+        vote: &Vote,
+    ) -> Result<(), Failure> {
+        let term = vote.leader_id.term;
+        if is_within_bound(term, (self.clock)()) {
+            return Ok(());
+        }
+        Err(self.refusals.record(
+            RefusalKind::Term,
+            group,
+            from,
+            &format!("term {term} is too high"),
+        ))
+    }
+
+    /// Checks that the vote in a request is its sender's own.
+    pub(crate) fn check_vote(
+        &self,
+        groups: &RaftGroups,
+        group: &RaftGroup,
+        from: &NodeId,
+        vote: &Vote,
+    ) -> Result<(), Failure> {
+        self.check_term(group.id(), from, vote)?;
+        if is_planted(Mutant::BelieveSender) {
+            return Ok(());
+        }
+        let (raft_id, metrics) = (vote.leader_id.voted_for, group.raft().metrics());
+        let registered = self.control.view().ledger.find_holder(raft_id).cloned();
+        let known = {
+            let metrics = metrics.borrow_watched();
+            let members = metrics.membership_config.membership();
+            KnownMember {
+                holder: registered.or_else(|| members.get_node(&raft_id).map(GroupMember::node_id)),
+                may_lead: metrics.vote == *vote || members.voter_ids().any(|id| id == raft_id),
+                is_group_current: is_current(group),
+                is_registry_current: metrics.last_applied.is_some()
+                    && groups.get(&GroupId::Control).is_some_and(|control| is_current(control)),
+            }
+        };
+        check_sender(from, known)
+            .map_err(|why| self.refusals.record(RefusalKind::Sender, group.id(), from, &why))
+    }
+
+    /// Checks the entries of an append. The storage would refuse some too, but its refusal ends the process.
+    pub(crate) fn check_entries(
+        &self,
+        group: &RaftGroup,
+        from: &NodeId,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<(), Failure> {
+        let refuse = |why: &str| self.refusals.record(RefusalKind::Entries, group.id(), from, &why);
+        let applied = group.raft().metrics().borrow_watched().last_applied;
+        let (term, before) = (request.vote.leader_id.term, request.prev_log_id);
+        let ids = request.entries.iter().map(|entry| entry.log_id);
+        let is_in_order = are_consecutive(before, ids.clone())
+            && ids.chain(before).all(|id| fits_history(id, term, applied));
+        if !request.vote.committed || !is_in_order {
+            return Err(refuse("no leader can have these entries"));
+        }
+        let mut new = request
+            .entries
+            .iter()
+            .filter(|entry| Some(entry.log_id.index) > applied.map(|id| id.index));
+        new.try_for_each(|entry| self.check_entry(group, entry)).map_err(|why| refuse(&why))
+    }
+
+    fn check_entry(&self, group: &RaftGroup, entry: &Entry) -> Result<(), String> {
+        match &entry.payload {
+            EntryPayload::Membership(members) => {
+                group.state_machine().check_membership(members).map_err(|why| why.to_string())
+            }
+            EntryPayload::Normal(command) if group.id().pinned_to().is_none() => {
+                let stops_replica = group.reader().log_version() >= LogVersion::SECOND;
+                match self.check_command(group.id(), command.as_bytes()) {
+                    // Every replica refuses these when it applies them. A leader of the first release logs them.
+                    Err(CommandFault::Unreadable(CommandDecodeError::Newer)) if !stops_replica => {
+                        Ok(())
+                    }
+                    Err(CommandFault::Unreadable(CommandDecodeError::Malformed)) | Ok(()) => Ok(()),
+                    Err(fault) => Err(fault.to_string()),
+                }
+            }
+            EntryPayload::Normal(_) | EntryPayload::Blank => Ok(()),
+        }
+    }
+
+    /// Checks that this release can read a command of a wide group, and that the command brings no false key.
+    pub(crate) fn check_command(
+        &self,
+        group: &GroupId,
+        command: &[u8],
+    ) -> Result<(), CommandFault> {
+        if let Some(proof) = ProvenCommand::decode(command).ok().and_then(|command| command.proof) {
+            self.check_key(&proof.domain, &proof.key)?;
+            let signed =
+                usize::try_from(proof.length).ok().and_then(|length| command.get(..length));
+            self.check_content(group, signed.unwrap_or(command))?;
+            if *group != GroupId::Control {
+                return Ok(());
+            }
+        }
+        self.check_content(group, command)
+    }
+
+    fn check_content(&self, group: &GroupId, command: &[u8]) -> Result<(), CommandFault> {
+        if *group != GroupId::Control {
+            return Ok(decode_catalog_command(command).map(drop)?);
+        }
+        match decode_control_command(command)? {
+            (Change::Statement(statement), _) => self.check_joining_key(&statement),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_joining_key(&self, statement: &DomainStatement) -> Result<(), CommandFault> {
+        read_joining_key(statement).map_or(Ok(()), |key| self.check_key(&statement.domain, &key))
+    }
+
+    fn check_key(&self, domain: &str, key: &[u8]) -> Result<(), CommandFault> {
+        let is_trusted = self.trusted_keys.get(domain).is_some_and(|trusted| trusted == key);
+        is_trusted
+            .then_some(())
+            .ok_or_else(|| CommandFault::FalseKey(domain.chars().take(64).collect()))
+    }
+
+    /// Checks that a command is the sender's to propose.
+    pub(crate) fn check_proposal(
+        &self,
+        group: &GroupId,
+        from: &NodeLocation,
+        command: &[u8],
+    ) -> Result<(), Failure> {
+        let checked = match group {
+            GroupId::Control => check_control_proposal(from, command, &self.control.view()),
+            GroupId::Catalog(_) => check_catalog_proposal(&from.name, command),
+            GroupId::Users { .. } => return Ok(()),
+        };
+        let checked = checked.and_then(|()| {
+            match ProvenCommand::decode(command).ok().and_then(|c| c.proof) {
+                Some(proof) if proof.domain != from.domain.as_str() => {
+                    Err("the proof is another domain's".to_owned())
+                }
+                _ => Ok(()),
+            }
+        });
+        checked.map_err(|why| {
+            self.refusals.record(RefusalKind::Proposal, group, &from.node_id(), &why)
+        })
+    }
+
+    /// Checks a snapshot before it replaces the state. Blocks while it reads the file.
+    pub(crate) fn check_snapshot(
+        &self,
+        group: &RaftGroup,
+        from: &NodeId,
+        vote: &Vote,
+        snapshot: &Snapshot,
+    ) -> Result<(), Failure> {
+        let checked = self.audit_snapshot(group, vote, snapshot);
+        checked.map_err(|why| self.refusals.record(RefusalKind::Snapshot, group.id(), from, &why))
+    }
+
+    fn audit_snapshot(&self, group: &RaftGroup, vote: &Vote, snapshot: &Snapshot) -> AuditResult {
+        let own_ledger = Arc::clone(&self.control.view().ledger);
+        let (last, applied) =
+            (snapshot.meta.last_log_id, group.reader().applied_state().last_applied);
+        let fits = |id| fits_history(id, vote.leader_id.term, applied);
+        if !vote.committed
+            || !last.is_some_and(|id| fits(id) && is_within_bound(id.index, (self.clock)()))
+        {
+            return Err("no leader can have this snapshot".into());
+        }
+        group.state_machine().check_membership(snapshot.meta.last_membership.membership())?;
+        // Raft drops a snapshot that is not ahead of the state.
+        if last <= applied
+            || group.id().pinned_to().is_some()
+            || is_planted(Mutant::BelieveSnapshot)
+        {
+            return Ok(());
+        }
+        let mut audit = (*group.id() == GroupId::Control).then(|| SnapshotAudit::new(&own_ledger));
+        group.state_machine().inspect_snapshot(snapshot, |row| -> AuditResult {
+            if let Some(domain) = row.key.strip_prefix(KEY_ROW_PREFIX) {
+                self.check_key(&String::from_utf8_lossy(domain), &row.value)?;
+            } else if let Some(audit) = &mut audit {
+                audit.add_row(row)?.iter().try_for_each(|new| self.check_joining_key(new))?;
+            }
+            Ok(())
+        })?;
+        Ok(audit.map_or(Ok(()), SnapshotAudit::finish)?)
+    }
+}
+
+/// The reason why a command may not enter the log of a wide group.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CommandFault {
+    #[error(transparent)]
+    Unreadable(#[from] CommandDecodeError),
+    #[error("this node's trust.toml does not have that key for domain {0:?}")]
+    FalseKey(String),
+}

@@ -1,0 +1,18 @@
+//! The checks that keep a node of one domain from speaking for another.
+//!
+//! Raft trusts its members, and the wide groups have members in all domains. So there are two lines of defence:
+//!
+//! - [`MessageGate`] looks at a message before Raft sees it. It may use local knowledge, such as `trust.toml`. For Raft
+//!   a refused message is a lost one, so replicas can't come to differ.
+//! - The ledger and [`ProofCheckingMachine`] judge a command when it is applied, by the log alone.
+
+mod gate;
+mod log_order;
+mod proofs;
+mod refusals;
+mod sender;
+
+pub use gate::MessageGate;
+pub use proofs::ProofCheckingMachine;
+pub(crate) use proofs::{KEY_ROW_PREFIX, open_proven_command};
+pub use refusals::{RefusalCounters, RefusalKind};

@@ -1,0 +1,108 @@
+//! The effect of a draft: on the worked cases, and on the decisions that all nodes of the domain have logged.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::NodeId;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::ReplayRequest;
+use bailiwick_proto::request_check::CheckedRequest as _;
+use bailiwick_proto::v1;
+use futures::future::join_all;
+use prost::Message as _;
+use tokio::time::{Instant, timeout};
+
+use super::LawService;
+use super::replay::{ChangeCounts, LawComparison};
+use crate::service::remote_domain::{REPLAY_METHOD_ID, call_node};
+
+const DAYS_DEFAULT: u32 = 7;
+/// A node begins no further file of its log after this time.
+const REPLAY_TIME_MAX: Duration = Duration::from_secs(15);
+const CALL_TIMEOUT: Duration = Duration::from_secs(25);
+
+impl LawService {
+    async fn compare_with_draft(&self, id: &str) -> Result<LawComparison, Failure> {
+        let ledger = self.read_ledger().await;
+        let (laws, day) = ledger.compare_draft(self.context.domain(), id, self.today())?;
+        Ok(LawComparison::new(laws, day))
+    }
+
+    pub(super) async fn measure_effect(
+        &self,
+        asked: v1::DraftEffectRequest,
+    ) -> Result<v1::DraftEffect, Failure> {
+        asked.check()?;
+        let request = ReplayRequest { draft: asked.id, days: asked.days.unwrap_or(DAYS_DEFAULT) };
+        let mut effect = self.compare_with_draft(&request.draft).await?.compare_cases();
+        let ledger = self.rollout.ledger();
+        let nodes = Vec::from_iter(
+            ledger.nodes().keys().filter(|node| node.domain == *self.context.domain()),
+        );
+        let parts =
+            join_all(Vec::from_iter(nodes.iter().map(|node| self.fetch_replay(node, &request))))
+                .await;
+        let mut counts = ChangeCounts::default();
+        for (node, part) in nodes.into_iter().zip(parts) {
+            let Some(part) = part else {
+                effect.incomplete_nodes.push(node.name.to_string());
+                continue;
+            };
+            effect.decisions += part.decisions;
+            effect.incomplete_nodes.extend(part.incomplete_nodes);
+            part.changed_decisions.into_iter().for_each(|changed| counts.add(changed));
+        }
+        Ok(v1::DraftEffect { days: request.days, changed_decisions: counts.into_rows(), ..effect })
+    }
+
+    async fn fetch_replay(
+        &self,
+        node: &NodeId,
+        request: &ReplayRequest,
+    ) -> Option<v1::DraftEffect> {
+        if *node == self.context.identity.node_id() {
+            return timeout(CALL_TIMEOUT, self.replay_own_log(request)).await.ok()?.ok();
+        }
+        let answer =
+            call_node(&self.rollout.mesh, node, REPLAY_METHOD_ID, request, CALL_TIMEOUT).await;
+        v1::DraftEffect::decode(answer?).ok()
+    }
+
+    /// Answers another node. The counts stay in the domain, since they may be small.
+    pub(crate) async fn replay_for_peer(
+        &self,
+        from: &VerifiedPeer,
+        request: &ReplayRequest,
+    ) -> Result<RpcReply, Failure> {
+        if !from.is_domestic() {
+            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
+        }
+        let counts = self.replay_own_log(request).await?.encode_to_vec();
+        Ok(RpcReply::Pinned(Pinned::new(self.context.domain().clone(), counts.into())))
+    }
+
+    async fn replay_own_log(&self, request: &ReplayRequest) -> Result<v1::DraftEffect, Failure> {
+        let deadline = Instant::now() + REPLAY_TIME_MAX;
+        let mut comparison = self.compare_with_draft(&request.draft).await?;
+        let since = self.context.now().plus_ms(-i64::from(request.days) * 24 * 60 * 60 * 1000);
+        let permit = Arc::clone(&self.replay_permit).acquire_owned().await;
+        let dir = self.decisions_dir.clone();
+        let replayed = self.offload.call(move || {
+            let _permit = permit;
+            comparison.replay_log(&dir, since, || Instant::now() < deadline)
+        });
+        let replayed =
+            replayed.await.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+        Ok(v1::DraftEffect {
+            decisions: replayed.decisions,
+            changed_decisions: replayed.changes.into_rows(),
+            incomplete_nodes: Vec::from_iter(
+                replayed.is_incomplete.then(|| self.context.identity.name.to_string()),
+            ),
+            ..v1::DraftEffect::default()
+        })
+    }
+}

@@ -1,0 +1,196 @@
+//! Changes of the law, for staff. The service checks the token and adds the domain's time. The ledger decides.
+
+mod effect;
+mod replay;
+mod rollout;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_ledger::{Ledger, StaffAction, StaffStatement};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::StaffSignature;
+use bailiwick_proto::store::statement_body::Content;
+use bailiwick_proto::v1;
+use bailiwick_proto::v1::law_server::Law;
+use bailiwick_raft::store::blocking::BlockingExecutor;
+use bailiwick_raft::types::LogVersion;
+use jiff::civil::Date;
+use tokio::sync::Semaphore;
+use tonic::{Request, Response};
+
+pub(crate) use self::rollout::LawRollout;
+use super::ServiceContext;
+use super::routes::RpcResult;
+
+/// The time limit for asking the control group's leader, which may be far away.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Takes signed statements, and reports the state of the law.
+pub struct LawService {
+    context: Arc<ServiceContext>,
+    pub(crate) rollout: Arc<LawRollout>,
+    decisions_dir: PathBuf,
+    offload: BlockingExecutor,
+    /// One replay at a time reads the decision log.
+    replay_permit: Arc<Semaphore>,
+}
+
+type SignedCall = Request<v1::SignedRequest>;
+
+#[tonic::async_trait]
+impl Law for LawService {
+    async fn status(&self, request: Request<v1::LawStatusRequest>) -> RpcResult<v1::LawStatus> {
+        self.context.accept(request)?;
+        let ledger = self.read_ledger().await;
+        let positions = self.rollout.fetch_positions(&ledger, 0).await.into_iter();
+        let nodes = positions.map(|(node, position)| v1::NodePosition {
+            node: node.name.into(),
+            domain: node.domain.into(),
+            position,
+        });
+        let status = ledger.report_status(self.context.domain(), self.context.now());
+        Ok(Response::new(v1::LawStatus { nodes: nodes.collect(), ..status }))
+    }
+
+    async fn log(&self, request: Request<v1::LawLogRequest>) -> RpcResult<v1::LawLog> {
+        let (_, request) = self.context.accept(request)?;
+        Ok(Response::new(self.read_ledger().await.report_log(request.after().into())))
+    }
+
+    async fn create_draft(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        self.change_draft("Law/CreateDraft", request).await
+    }
+
+    async fn get_draft(&self, request: Request<v1::GetDraftRequest>) -> RpcResult<v1::PolicyDraft> {
+        let (_, request) = self.context.accept(request)?;
+        self.report_draft(&*self.read_ledger().await, &request.id)
+    }
+
+    async fn get_effect(
+        &self,
+        request: Request<v1::DraftEffectRequest>,
+    ) -> RpcResult<v1::DraftEffect> {
+        let (_, request) = self.context.accept(request)?;
+        Ok(Response::new(self.measure_effect(request).await?))
+    }
+
+    async fn submit(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        self.change_draft("Law/Submit", request).await
+    }
+
+    async fn approve(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        self.change_draft("Law/Approve", request).await
+    }
+
+    async fn activate(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        self.change_draft("Law/Activate", request).await
+    }
+
+    async fn discard(&self, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        self.change_draft("Law/Discard", request).await
+    }
+
+    async fn suspend(&self, request: SignedCall) -> RpcResult<v1::PolicySuspension> {
+        let (id, _) = self.commit_signed("Law/Suspend", request).await?;
+        let mut all = self.rollout.ledger().report_suspensions().into_iter();
+        Ok(Response::new(all.find(|suspension| suspension.id == id).ok_or_else(lost_failure)?))
+    }
+
+    async fn change_key(&self, request: SignedCall) -> RpcResult<v1::PolicyKey> {
+        let key = match self.commit_signed("Law/ChangeKey", request).await? {
+            (_, StaffAction::AddKey(grant)) => Some(grant.key),
+            (_, StaffAction::RevokeKey { key }) => Some(key),
+            _ => None,
+        };
+        let report =
+            key.and_then(|key| self.rollout.ledger().report_key(self.context.domain(), &key));
+        Ok(Response::new(report.ok_or_else(lost_failure)?))
+    }
+}
+
+impl LawService {
+    pub(crate) fn new(
+        rollout: Arc<LawRollout>,
+        decisions_dir: PathBuf,
+        offload: BlockingExecutor,
+    ) -> Self {
+        let (context, replay_permit) = (Arc::clone(&rollout.context), Arc::new(Semaphore::new(1)));
+        Self { context, rollout, decisions_dir, offload, replay_permit }
+    }
+
+    fn today(&self) -> Date {
+        self.context.now().utc_date().unwrap_or_default()
+    }
+
+    /// Returns the ledger with all that was committed. Without a leader, staff still see this replica's.
+    async fn read_ledger(&self) -> Arc<Ledger> {
+        let _ = self.rollout.client.group.read_barrier(BARRIER_TIMEOUT).await;
+        self.rollout.ledger()
+    }
+
+    fn report_draft(&self, ledger: &Ledger, id: &str) -> RpcResult<v1::PolicyDraft> {
+        let draft = ledger.report_draft(self.context.domain(), id, self.today());
+        Ok(Response::new(draft.map_err(Failure::from)?))
+    }
+
+    async fn change_draft(&self, method: &str, request: SignedCall) -> RpcResult<v1::PolicyDraft> {
+        let (id, action) = self.commit_signed(method, request).await?;
+        self.report_draft(&self.rollout.ledger(), action.draft_id().unwrap_or(&id))
+    }
+
+    /// Puts a person's statement into the ledger. Returns its id and its action.
+    async fn commit_signed(
+        &self,
+        method: &str,
+        request: SignedCall,
+    ) -> Result<(String, StaffAction), Failure> {
+        let (_, request) = self.context.accept_for_method(method, request)?;
+        let v1::SignedRequest { statement, key, signature, source, id: draft } = request;
+        let action = StaffStatement::parse(&statement)?.action;
+        // The scopes of tokens go by the method.
+        if method != method_of(&action) || draft.is_some_and(|id| Some(&*id) != action.draft_id()) {
+            let words = format!("this statement belongs to {}", action.http_path());
+            return Err(Failure::invalid_field("statement", words));
+        }
+        let id = StaffStatement::derive_id(&statement, &key.parse()?);
+        let group = &self.rollout.client.group;
+        let unconfirmed = |_| {
+            Failure::new(
+                ErrorKind::Unavailable,
+                "the control group has no quorum; nothing was changed",
+            )
+        };
+        group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
+        group.require_log_version(LogVersion::FOURTH)?;
+        self.rollout
+            .state(Content::Staff(StaffSignature { statement, key, signature, source }))
+            .await?;
+        if matches!(action, StaffAction::Activate { .. } | StaffAction::Suspend { .. }) {
+            // If it takes longer, the answer says `spreading`.
+            let _ = tokio::time::timeout(BARRIER_TIMEOUT, self.rollout.settle_changes()).await;
+        }
+        Ok((id, action))
+    }
+}
+
+fn method_of(action: &StaffAction) -> &'static str {
+    match action {
+        StaffAction::Draft { .. } => "Law/CreateDraft",
+        StaffAction::Submit { .. } => "Law/Submit",
+        StaffAction::Approve { .. } => "Law/Approve",
+        StaffAction::Activate { .. } => "Law/Activate",
+        StaffAction::Discard { .. } => "Law/Discard",
+        StaffAction::Suspend { .. } => "Law/Suspend",
+        StaffAction::AddKey(_) | StaffAction::RevokeKey { .. } => "Law/ChangeKey",
+    }
+}
+
+fn lost_failure() -> Failure {
+    Failure::new(
+        ErrorKind::Uncertain,
+        "the leader confirmed the statement, but the ledger lacks it",
+    )
+}

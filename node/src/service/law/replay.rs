@@ -1,0 +1,162 @@
+//! Decides past requests under two laws, and counts where the answers differ.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::policy::{
+    ApplicableLaw, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
+    shipped_cases,
+};
+use bailiwick_proto::v1;
+use jiff::civil::Date;
+
+use crate::decision_log::chain::read_records;
+use crate::decision_log::record_to_input;
+
+/// The most pairs of home and location whose laws are kept resolved.
+const PAIRS_MAX: usize = 4096;
+
+/// The number of changed decisions, by place and by the variants before and after.
+#[derive(Default)]
+pub(super) struct ChangeCounts(BTreeMap<[String; 3], u64>);
+
+impl ChangeCounts {
+    pub(super) fn add(&mut self, changed: v1::ChangedDecisions) {
+        *self.0.entry([changed.place, changed.before, changed.after]).or_default() += changed.count;
+    }
+
+    pub(super) fn into_rows(self) -> Vec<v1::ChangedDecisions> {
+        let to_row = |([place, before, after], count): ([String; 3], u64)| v1::ChangedDecisions {
+            place,
+            before,
+            after,
+            count,
+        };
+        self.0.into_iter().map(to_row).collect()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct ReplayedLog {
+    pub(super) decisions: u64,
+    pub(super) changes: ChangeCounts,
+    pub(super) is_incomplete: bool,
+}
+
+/// The law before and after a draft, as of one day.
+pub(super) struct LawComparison {
+    laws: [PackSet; 2],
+    day: Date,
+    resolved: HashMap<(Jurisdiction, Jurisdiction), [ApplicableLaw; 2]>,
+}
+
+/// Returns whether a user would notice a difference. Other reason codes alone are none.
+fn has_other_outcome([before, after]: &[Decision; 2]) -> bool {
+    before.granted_signals != after.granted_signals
+        || before.profile_read != after.profile_read
+        || before.event_placement != after.event_placement
+        || before.diversity_floor() != after.diversity_floor()
+        || before.local_share() != after.local_share()
+}
+
+fn describe_outcome(decision: &Decision) -> String {
+    let [variant, read, store, third_party, _] = decision_to_cells(decision);
+    let mut words = format!(
+        "{variant}; profile read: {read}; events: {store}; third-party data: {third_party}"
+    );
+    if decision.diversity_floor() > 0.0 {
+        words += &format!("; diversity: {}", decision.diversity_floor());
+    }
+    if decision.local_share() != Default::default() {
+        words += &format!("; shares: {}", decision.local_share());
+    }
+    words
+}
+
+impl LawComparison {
+    pub(super) fn new(laws: [PackSet; 2], day: Date) -> Self {
+        Self { laws, day, resolved: HashMap::new() }
+    }
+
+    /// Tries the worked cases. One from before the change is tried as of the change's day.
+    pub(super) fn compare_cases(&self) -> v1::DraftEffect {
+        let mut effect = v1::DraftEffect { as_of: self.day.to_string(), ..Default::default() };
+        for case in shipped_cases() {
+            let input = DecisionInput { date: case.input.date.max(self.day), ..case.input };
+            let decisions = self.laws.each_ref().map(|law| decide(law, &input));
+            effect.cases += 1;
+            if has_other_outcome(&decisions) {
+                let DecisionInput { home, location, facts, .. } = input;
+                let request = format!(
+                    "{} {} for {home} in {location}, age {}, consent {}",
+                    facts.service, facts.purpose, facts.age_band, facts.consent
+                );
+                let [before, after] = decisions.each_ref().map(describe_outcome);
+                effect.changed_cases.push(v1::ChangedCase {
+                    case_id: case.id,
+                    request,
+                    before,
+                    after,
+                });
+            }
+        }
+        effect
+    }
+
+    /// Replays the log in `dir`, newest file first, for as long as `has_time` says so.
+    pub(super) fn replay_log(
+        &mut self,
+        dir: &Path,
+        since: UnixMillis,
+        has_time: impl Fn() -> bool,
+    ) -> ReplayedLog {
+        let files = list_files_since(dir, since);
+        let mut replayed = ReplayedLog { is_incomplete: files.is_err(), ..ReplayedLog::default() };
+        for path in files.unwrap_or_default().iter().rev() {
+            let Some(Ok(records)) = has_time().then(|| read_records(path)) else {
+                replayed.is_incomplete = true;
+                continue;
+            };
+            for input in
+                records.iter().filter(|record| record.at_ms >= since.0).filter_map(record_to_input)
+            {
+                replayed.decisions += 1;
+                self.replay_decision(input)
+                    .into_iter()
+                    .for_each(|changed| replayed.changes.add(changed));
+            }
+        }
+        replayed
+    }
+
+    fn replay_decision(&mut self, input: DecisionInput) -> Option<v1::ChangedDecisions> {
+        if self.resolved.len() >= PAIRS_MAX {
+            self.resolved.clear();
+        }
+        let laws = self.resolved.entry((input.home, input.location)).or_insert_with_key(
+            |(home, location)| {
+                self.laws.each_ref().map(|law| law.resolve_law(home, location, self.day))
+            },
+        );
+        let decisions = laws.each_ref().map(|law| decide_with(law, &input.facts));
+        let [before, after] = Some(decisions).filter(has_other_outcome)?;
+        // The pack stands for the place. The code in a token could be as fine as a street.
+        let place = after.packs.first()?.pack.to_string();
+        Some(v1::ChangedDecisions {
+            place,
+            before: before.variant.to_string(),
+            after: after.variant.to_string(),
+            count: 1,
+        })
+    }
+}
+
+/// Lists the log's files from a day on. Their names begin with their day.
+fn list_files_since(dir: &Path, since: UnixMillis) -> std::io::Result<BTreeSet<PathBuf>> {
+    let first = dir.join(since.utc_date().unwrap_or_default().to_string());
+    let mut paths: BTreeSet<_> =
+        std::fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<_>>()?;
+    paths.retain(|path| *path >= first && path.extension().is_some_and(|ending| ending == "log"));
+    Ok(paths)
+}

@@ -1,0 +1,139 @@
+//! The roll-out of a domain's changes: starts those whose time has come, and finds out when all nodes heed them.
+//!
+//! A node that is cut off answers by the old law until its lease ends. So a change counts as active only when each node
+//! has confirmed it, or a whole lease has passed. Every node of the domain does this work; the first statement counts.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_ledger::{Ledger, LedgerRefusal};
+use bailiwick_net::Mesh;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::LedgerHead;
+use bailiwick_proto::store::statement_body::Content;
+use bailiwick_raft::mutant::{Mutant, is_planted};
+use futures::future::join_all;
+use prost::Message as _;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::control::{ControlClient, ControlState};
+use crate::service::ServiceContext;
+use crate::service::remote_domain::{LEDGER_HEAD_METHOD_ID, call_node};
+use crate::users::ClockMonitor;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time for which a node waits for statements that it was asked about.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(600);
+const CALL_TIMEOUT: Duration = Duration::from_millis(900);
+/// The wait beyond a lease, for clocks that run at different speeds.
+const LEASE_MARGIN: Duration = Duration::from_secs(1);
+
+/// Makes the statements of this node's domain about its law.
+pub(crate) struct LawRollout {
+    pub(crate) context: Arc<ServiceContext>,
+    pub(crate) mesh: Arc<Mesh>,
+    pub(crate) control: Arc<ControlState>,
+    pub(crate) client: Arc<ControlClient>,
+    /// One wrong clock must not shorten the wait of a loosening.
+    pub(crate) clock: ClockMonitor,
+    /// The time at which this node first saw each spreading change, by its position.
+    pub(crate) first_seen: Mutex<BTreeMap<u64, Instant>>,
+}
+
+impl LawRollout {
+    /// Runs until it is cancelled.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            if let Err(failure) = self.start_due_drafts().await.and(self.settle_changes().await) {
+                tracing::debug!(%failure, "a change of the law has to wait");
+            }
+        }
+    }
+
+    pub(super) fn ledger(&self) -> Arc<Ledger> {
+        Arc::clone(&self.control.view().ledger)
+    }
+
+    /// Signs and commits a statement. One that the ledger refuses never leaves this node, so no leader can keep it for
+    /// a time when it would count.
+    pub(super) async fn state(&self, content: Content) -> Result<(), Failure> {
+        let statement = self.client.signer.sign_statement(content, self.clock.now()?);
+        match self.ledger().judge(&statement) {
+            Ok(_) => self.client.commit_statement(statement).await,
+            Err(LedgerRefusal::AlreadyStated) => Ok(()),
+            Err(refusal) => Err(refusal.into()),
+        }
+    }
+
+    async fn start_due_drafts(&self) -> Result<(), Failure> {
+        let now = self.clock.now()?;
+        // The peers' median corrects a clock, but other domains must not move the start ahead either.
+        for draft in self.ledger().due_drafts(self.context.domain(), now.min(self.context.now())) {
+            self.state(Content::Start(draft)).await?;
+        }
+        Ok(())
+    }
+
+    /// States how far all nodes have come, if that ends the spreading of a change.
+    pub(super) async fn settle_changes(&self) -> Result<(), Failure> {
+        let ledger = self.ledger();
+        let spreading: Vec<u64> = ledger.spreading_positions(self.context.domain()).collect();
+        let Some(newest) = spreading.iter().copied().max() else { return Ok(()) };
+        let outwaited = self.find_outwaited(&spreading);
+        let positions =
+            self.fetch_positions(&ledger, newest).await.into_iter().map(|(_, position)| position);
+        let confirmed =
+            if is_planted(Mutant::SettleEarly) { positions.max() } else { positions.min() };
+        match confirmed.flatten().max(outwaited) {
+            Some(reached) => self.state(Content::Settle(reached.min(newest))).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the newest position that is older than any lease from before it.
+    fn find_outwaited(&self, spreading: &[u64]) -> Option<u64> {
+        let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        first_seen.retain(|position, _| spreading.contains(position));
+        let wait = self.context.time_limits.policy_lease + LEASE_MARGIN;
+        let is_old = |position: &u64| {
+            first_seen.entry(*position).or_insert_with(Instant::now).elapsed() > wait
+        };
+        spreading.iter().copied().filter(is_old).max()
+    }
+
+    /// Asks all nodes for their positions. Each waits briefly until it has reached `wanted`.
+    pub(super) async fn fetch_positions(
+        &self,
+        ledger: &Ledger,
+        wanted: u64,
+    ) -> Vec<(NodeId, Option<u64>)> {
+        let nodes = Vec::from_iter(ledger.nodes().keys().cloned());
+        let positions =
+            join_all(Vec::from_iter(nodes.iter().map(|node| self.fetch_position(node, wanted))))
+                .await;
+        nodes.into_iter().zip(positions).collect()
+    }
+
+    async fn fetch_position(&self, node: &NodeId, wanted: u64) -> Option<u64> {
+        if *node == self.context.identity.node_id() {
+            return Some(self.ledger().position());
+        }
+        let request = LedgerHead { position: wanted, digest: Vec::new() };
+        let call = call_node(&self.mesh, node, LEDGER_HEAD_METHOD_ID, &request, CALL_TIMEOUT);
+        let head = LedgerHead::decode(timeout(CALL_TIMEOUT, call).await.ok()??).ok()?;
+        // A position says nothing if other statements led to it.
+        self.wait_for_position(head.position).await;
+        self.ledger().extends(&head).then_some(head.position)
+    }
+
+    /// Returns the end of this node's ledger, as soon as it has reached `wanted` or after a short time.
+    pub(crate) async fn wait_for_position(&self, wanted: u64) -> LedgerHead {
+        let mut applied = self.client.group.reader().watch_applied_index();
+        let _ = timeout(CATCH_UP_TIMEOUT, applied.wait_for(|_| self.ledger().position() >= wanted))
+            .await;
+        self.ledger().head()
+    }
+}

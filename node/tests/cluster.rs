@@ -1,0 +1,83 @@
+//! Nodes in a cluster: one that sleeps, namesakes, and nodes whose files contradict the cluster.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test that fails panics"
+)]
+
+mod world;
+
+use std::time::Duration;
+
+use bailiwick_core::ids::GroupId;
+use world::{TestCluster, until};
+
+/// The wall clock goes on, while the clock of timers stands still.
+/// The runtime has one thread, so no refresh comes between the sleep and the look.
+#[tokio::test]
+async fn a_node_that_slept_knows_that_its_state_is_old() {
+    let world = TestCluster::start().await;
+    let node = world.components(TestCluster::of_domain("eu"));
+    let group = node.groups.get(&GroupId::Control).unwrap();
+    group.read_barrier(Duration::from_secs(10)).await.unwrap();
+    let hour = Duration::from_secs(3600);
+    world.pass(hour);
+    assert!(group.staleness().unwrap() >= hour);
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn each_domain_may_have_a_node_1() {
+    let naming = |name: &str| format!("node-{}", name.rsplit('-').next().unwrap());
+    let mut world = TestCluster::with_names(Default::default(), naming).await;
+    world.kill("us-east-1").await;
+    world.revive("us-east-1").await;
+    for name in world.alive() {
+        until("the node is ready", || world.services(name).cluster.unready_reasons().is_empty())
+            .await;
+        let nodes = Vec::from_iter(
+            world.components(name).control.view().nodes.keys().map(ToString::to_string),
+        );
+        assert_eq!(nodes, ["eu/node-1", "in/node-1", "us/node-1", "eu/node-2"]);
+    }
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn a_file_on_a_node_of_us_changes_the_law_of_us_and_no_other() {
+    let mut world = TestCluster::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let own = include_str!("../../deploy/policies/US.toml").replace("version = 2", "version = 99");
+    let lines = own.lines().filter(|line| !line.starts_with("codes"));
+    let takeover = Vec::from_iter(lines).join("\n").replace("pack = \"US\"", "pack = \"EU-DE\"");
+    std::fs::write(dir.path().join("US.toml"), &own).unwrap();
+    std::fs::write(dir.path().join("EU-DE.toml"), takeover).unwrap();
+    world.kill("us-east-1").await;
+    world
+        .revive_with("us-east-1", |config| config.policies_dir = Some(dir.path().to_owned()))
+        .await;
+    until("the node is ready", || world.services("us-east-1").cluster.unready_reasons().is_empty())
+        .await;
+    let view = world.components("us-east-1").control.view();
+    let is_stored = |pack: &str| view.packs.find_pack(&pack.parse().unwrap(), Some(99)).is_some();
+    assert_eq!(["US", "EU-DE"].map(is_stored), [true, false]);
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn a_node_with_another_number_of_users_groups_ends() {
+    let mut world = TestCluster::start().await;
+    for is_wiped in [false, true] {
+        world.kill("eu-west-2").await;
+        let started = world.revive_with("eu-west-2", |config| {
+            config.users_groups = 2;
+            config.data_dir.set_extension(if is_wiped { "new" } else { "" });
+        });
+        let fatal =
+            tokio::time::timeout(Duration::from_secs(60), started.await.wait_fatal_error()).await;
+        assert!(fatal.unwrap().to_string().contains("users_groups is 2, and the domain has 1"));
+    }
+    world.stop().await;
+}
