@@ -5,7 +5,7 @@ use std::fmt;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::policy::{AgeBand, Service};
+use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
 use bailiwick_proto::failure::Failure;
 
 mod access;
@@ -45,6 +45,8 @@ pub struct VerifiedToken {
     pub app: ClientApp,
     /// The age band of [`Self::user_subject`]. For a guardian's token that is the child's.
     pub age_band: AgeBand,
+    /// The certainty of that age.
+    pub age_assurance: AgeAssurance,
     /// The scopes of the token.
     pub scopes: BTreeSet<TokenScope>,
     /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.

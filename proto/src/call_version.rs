@@ -14,8 +14,10 @@ impl CallVersion {
     pub const FIRST: Self = Self(1);
     /// A guardian's token states the child's age, and a rollback names the model to leave.
     pub const SECOND: Self = Self(2);
+    /// A list has a purpose, an age can be a guess, and an item can be sensitive.
+    pub const THIRD: Self = Self(3);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::SECOND;
+    pub const NEWEST: Self = Self::THIRD;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

@@ -154,7 +154,6 @@ macro_rules! checked_requests {
 }
 
 checked_requests! {
-    RecommendRequest: |r| validate::validate_recommend_request(r.clone()).map(drop);
     RecordEventsRequest: |r| validate::validate_events(r.clone()).map(drop);
     GetConsentRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutConsentRequest: |r| validate::validate_consent(r).map(drop);
@@ -179,6 +178,16 @@ checked_requests! {
     StartLearningRequest: |_| Ok(());
     LearningStatusRequest: |_| Ok(());
     EchoRequest: validate::validate_echo;
+}
+
+impl CheckedRequest for v1::RecommendRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_recommend_request(self.clone()).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if matches!(self.purpose(), "" | "feed") { CallVersion::FIRST } else { CallVersion::THIRD }
+    }
 }
 
 impl CheckedRequest for v1::RollBackModelRequest {

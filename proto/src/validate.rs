@@ -8,7 +8,9 @@ use std::str::FromStr;
 
 use bailiwick_core::ids::{IdError, ItemId, Jurisdiction};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent};
+use bailiwick_core::policy::{
+    Consent, ListPurpose, LocalHour, ParseEnumError, PersonalizationToggle, SensitiveConsent,
+};
 
 use crate::failure::Failure;
 use crate::v1;
@@ -50,6 +52,10 @@ pub struct RecommendQuery {
     pub exclude: BTreeSet<ItemId>,
     /// The filter that recommended items must pass.
     pub filter: ItemFilter,
+    /// The use of the list.
+    pub purpose: ListPurpose,
+    /// The hour where the user is.
+    pub local_hour: LocalHour,
     /// The revision that the read must include.
     pub revision: Option<String>,
     /// The user's latest consent receipt.
@@ -108,10 +114,24 @@ pub fn validate_recommend_request(
         language: validate_optional(context.language, |text| {
             validate_label("context.language", text)
         })?,
+        purpose: validate_optional(request.purpose, |text| parse_purpose(&text))?
+            .unwrap_or(ListPurpose::Feed),
+        local_hour: request.local_hour.map_or(Ok(LocalHour::UNKNOWN), validate_hour)?,
         exclude: exclude.into_iter().collect(),
         filter: validate_filter(&request.filter.unwrap_or_default())?,
         revision: validate_optional(request.revision, |text| validate_opaque("revision", text))?,
         receipt: validate_optional(request.receipt, validate_receipt)?,
+    })
+}
+
+fn parse_purpose(text: &str) -> ValidationResult<ListPurpose> {
+    text.parse()
+        .map_err(|error: ParseEnumError| Failure::invalid_field("purpose", error.to_string()))
+}
+
+fn validate_hour(hour: u32) -> ValidationResult<LocalHour> {
+    LocalHour::new(hour).ok_or_else(|| {
+        Failure::invalid_field("local_hour", format!("local_hour is {hour}, it must be 0 to 23"))
     })
 }
 

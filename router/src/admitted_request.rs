@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{GlobalPrivacyControl, HomeStatus};
+use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
 use bailiwick_core::routing::RequestRoute;
 use bailiwick_net::token::VerifiedToken;
 use bailiwick_proto::call_version::CallVersion;
@@ -45,10 +45,13 @@ pub(crate) struct AdmittedRequest {
 
 impl AdmittedRequest {
     /// Returns the oldest version of a node that heeds every restriction in the token. An older node would decide for a
-    /// child by the guardian's age.
+    /// child by the guardian's age, and would believe a guessed age.
     pub(crate) fn version_needed(&self) -> CallVersion {
         let is_for_child = self.verified.as_ref().is_some_and(|token| token.child.is_some());
+        let is_guess =
+            self.verified.as_ref().is_some_and(|token| token.age_assurance == AgeAssurance::None);
         match self.operation.route_class() {
+            RouteClass::List | RouteClass::Events if is_guess => CallVersion::THIRD,
             RouteClass::List | RouteClass::Events if is_for_child => CallVersion::SECOND,
             _ => CallVersion::FIRST,
         }

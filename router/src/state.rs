@@ -10,6 +10,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, EventPlacement, HomeStatus, ProfileRead, RequestFacts, decide_with,
+    find_possible_profile_read,
 };
 use bailiwick_core::routing::{
     EventHome, RequestPurpose, RequestRoute, RoutingContext, route_request,
@@ -300,33 +301,31 @@ fn choose_purpose(
         RouteClass::Shared => RequestPurpose::Shared,
         RouteClass::UserData => RequestPurpose::UserData,
         RouteClass::List => RequestPurpose::Recommend {
-            read: decide_upper_bound(admitted, verified, law).profile_read,
+            read: find_possible_profile_read(law, &best_case_facts(admitted, verified)),
         },
         RouteClass::Events => {
-            let place = match decide_upper_bound(admitted, verified, law).event_placement {
-                EventPlacement::Linked(domain) if law.home.domain.as_ref() != Some(&domain) => {
-                    EventHome::Location
-                }
-                _ => EventHome::Home,
-            };
+            let place =
+                match decide_with(law, &best_case_facts(admitted, verified)).linked_placement {
+                    EventPlacement::Linked(domain) if law.home.domain.as_ref() != Some(&domain) => {
+                        EventHome::Location
+                    }
+                    _ => EventHome::Home,
+                };
             RequestPurpose::Events { place }
         }
     }
 }
 
-/// Decides the most that the packs could grant, whatever the user consented to.
-fn decide_upper_bound(
-    admitted: &AdmittedRequest,
-    verified: &VerifiedToken,
-    law: &ApplicableLaw,
-) -> bailiwick_core::policy::Decision {
+/// Returns the facts of the request's head, with the choices that grant the most.
+fn best_case_facts(admitted: &AdmittedRequest, verified: &VerifiedToken) -> RequestFacts {
     let asking = RequestFacts {
         age_band: verified.age_band,
+        age_assurance: verified.age_assurance,
         gpc: admitted.gpc,
         home_status: HomeStatus::Reachable,
         ..RequestFacts::anonymous(verified.app.service)
     };
-    decide_with(law, &asking.most_permissive())
+    asking.most_permissive()
 }
 
 /// The domains that may process the request, nearest first. Personal data may go only where both laws allow it.

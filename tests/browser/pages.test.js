@@ -91,9 +91,11 @@ test("the switches and a guardian change the decision", async (t) => {
   await assertText(page, "#decision", /GPC_HONOURED/);
   await press(page, "Personalisation");
   await assertText(page, "#decision", /USER_OFF/);
+  await assertText(page, ".steps", /No, you switched it off/);
   await press(page, /^Chloé/);
   await press(page, "Guardian consents");
   await assertText(page, "#decision", /BASIS_PARENTAL/);
+  await assertText(page, ".steps", /Stored in Europe/);
 });
 
 test("the keyboard reaches the controls and keeps its place", async (t) => {

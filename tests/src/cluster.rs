@@ -230,6 +230,7 @@ impl Cluster {
     #[must_use]
     pub fn token_args(&self, subject: &str, home: &str) -> TokenArgs {
         TokenArgs {
+            age_assurance: None,
             sub: Subject::new(subject).unwrap(),
             home: home.parse().unwrap(),
             age: AgeBand::Adult,

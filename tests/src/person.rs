@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick::client::{self, ApiClient, RawResponse};
 use bailiwick::dev::TokenArgs;
 use bailiwick_core::ids::Subject;
-use bailiwick_core::policy::AgeBand;
+use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::recommendations_client::RecommendationsClient;
 use bytes::Bytes;
@@ -50,6 +50,13 @@ impl<'a> TestUser<'a> {
     #[must_use]
     pub fn with_age(mut self, age: AgeBand) -> Self {
         self.args.age = age;
+        self
+    }
+
+    /// Sets how sure the age is.
+    #[must_use]
+    pub fn with_assurance(mut self, assurance: AgeAssurance) -> Self {
+        self.args.age_assurance = Some(assurance);
         self
     }
 

@@ -330,7 +330,7 @@ fn eligible(case: &[String]) -> bool {
     let (home, location, reachable) = (case[2].as_str(), case[3].as_str(), case[13].as_str());
     let here = ["EU-DE", "US-CA", "IN"].contains(&location);
     let near = ["EU-", "US-", "IN", "unknown"].iter().any(|prefix| home.starts_with(prefix));
-    here && near && reachable == "1" && case[5] == "feed"
+    here && near && reachable == "1"
 }
 
 /// Splits a line of the table. Commas within quotes do not count.
@@ -386,7 +386,22 @@ async fn cases_hold_in_the_running_cluster() {
 }
 
 async fn run_case(cluster: &Cluster, case: &[String], expected: &str) {
-    let [id, _, home, location, service, _, _, age, _, consent, toggle, gpc, sensitive, ..] = case
+    let [
+        id,
+        _,
+        home,
+        location,
+        service,
+        purpose,
+        hour,
+        age,
+        assurance,
+        consent,
+        toggle,
+        gpc,
+        sensitive,
+        ..,
+    ] = case
     else {
         panic!("a row of {} fields", case.len());
     };
@@ -399,7 +414,12 @@ async fn run_case(cluster: &Cluster, case: &[String], expected: &str) {
     let gpc = if gpc == "1" { GpcHeader::Sent } else { GpcHeader::Absent };
     let user = TestUser::new(cluster, &format!("case-{id}"), home);
     let user = user.with_age(age.parse().unwrap()).with_app(app).with_gpc(gpc);
-    let mut request = recommend_request(5);
+    let user = user.with_assurance(assurance.parse().unwrap());
+    let mut request = v1::RecommendRequest {
+        purpose: Some(purpose.clone()),
+        local_hour: hour.parse().ok(),
+        ..recommend_request(5)
+    };
     let mut change = serde_json::Map::new();
     if consent != "none" && consent != "parental" {
         change.insert("consent".into(), consent.as_str().into());
@@ -424,7 +444,7 @@ async fn run_case(cluster: &Cluster, case: &[String], expected: &str) {
         expected,
         "case {id} over gRPC"
     );
-    if user.home_domain() == at {
+    if user.home_domain() == at && purpose == "feed" {
         let event = user.send_event("e", "view", &catalog::item_id("drama", 5)).await;
         assert_eq!(
             event.stored,

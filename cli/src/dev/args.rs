@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bailiwick_core::ids::{Jurisdiction, Subject};
-use bailiwick_core::policy::AgeBand;
+use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use clap::{Args, Subcommand};
 
 use crate::dev::netns::Netns;
@@ -78,10 +78,13 @@ pub struct TokenArgs {
     /// Age band of the user.
     #[arg(long, default_value = "18+", value_parser = |text: &str| text.parse::<AgeBand>())]
     pub age: AgeBand,
+    /// The certainty of the age: none, declared, estimated or verified. Without it, the age counts as declared.
+    #[arg(long)]
+    pub age_assurance: Option<AgeAssurance>,
     /// Scopes, separated by spaces.
     #[arg(long, default_value = "recommend events person")]
     pub scope: String,
-    /// The client app: demo (general), demo-social or demo-vlop.
+    /// The client app: demo (general), demo-social, demo-vlop or demo-vod.
     #[arg(long, default_value = "demo")]
     pub client: String,
     /// With the scope `guardian`: the child whom the guardian speaks for.

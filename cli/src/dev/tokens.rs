@@ -15,8 +15,8 @@ use super::layout::StateLayout;
 pub(super) const ISSUER: &str = "bailiwick-dev";
 pub(super) const AUDIENCE: &str = "bailiwick";
 /// The registered apps, one for each kind of service.
-pub(super) const CLIENTS: [(&str, &str); 3] =
-    [("demo", "general"), ("demo-social", "social"), ("demo-vlop", "vlop")];
+pub(super) const CLIENTS: [(&str, &str); 4] =
+    [("demo", "general"), ("demo-social", "social"), ("demo-vlop", "vlop"), ("demo-vod", "vod")];
 
 /// The lifetime of a token in seconds.
 const TOKEN_LIFETIME_S: u64 = 3600;
@@ -63,7 +63,7 @@ impl DevTokenMinter {
     /// # Errors
     /// [`DevError::InvalidTokenRequest`] for an unknown scope.
     pub fn mint_from_args(&self, args: &TokenArgs) -> Result<String, DevError> {
-        self.sign_token(&NewToken {
+        let token = NewToken {
             subject: args.sub.clone(),
             home: args.home.clone(),
             azp: args.client.clone(),
@@ -71,7 +71,10 @@ impl DevTokenMinter {
             scopes: parse_scopes(&args.scope)?,
             child: args.child.clone(),
             lifetime_s: args.life,
-        })
+        };
+        self.minter
+            .mint_with_assurance(&token, args.age_assurance, system_clock())
+            .map_err(|error| token_error(&error))
     }
 
     /// Creates a user's token for recommendations, events and the user's own data.

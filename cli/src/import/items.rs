@@ -122,6 +122,7 @@ fn row_to_message(row: ItemRow) -> v1::Item {
         expires_at: row.expires_at,
         min_age: row.min_age,
         barred_in: row.barred_in,
+        sensitive: row.sensitive,
         available: Some(row.available),
         vector: row.vector,
         attributes: row.attributes,

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::terms::UNKNOWN_MINOR_AGE;
 use super::{
-    ADULT_AGE, AgeBand, AlgorithmVariant, ApplicableLaw, CombinedTerms, Consent, Decision,
-    DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
-    JurisdictionRules, PackSet, PersonalizationToggle, ProcessingBasis, ProfileRead, ReasonCode,
-    ReasonCodeSet, RequestFacts, SensitiveConsent, Signal, SignalSet,
+    ADULT_AGE, AgeBand, AlgorithmVariant, ApplicableLaw, ClosedEnum as _, CombinedTerms, Consent,
+    Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
+    JurisdictionRules, ListPurpose, LocalHour, PackSet, PersonalizationToggle, ProcessingBasis,
+    ProfileRead, ReasonCode, ReasonCodeSet, RequestFacts, SensitiveConsent, Signal, SignalSet,
 };
 
 /// Decides one request. It never fails, but it can refuse. An unknown place or a missing pack counts as STRICT.
@@ -71,6 +71,19 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
             storable_signals,
         },
     }
+}
+
+/// Returns where the profile may be read with any consent, purpose and hour. Routers know none of these.
+#[must_use]
+pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> ProfileRead {
+    let hours = || law.policy.select_distinct_hours(LocalHour::all());
+    let others = ListPurpose::ALL.iter().flat_map(|&purpose| {
+        hours().into_iter().map(move |local_hour| RequestFacts { purpose, local_hour, ..*facts })
+    });
+    let mut reads = std::iter::once(*facts)
+        .chain(others)
+        .map(|facts| decide_with(law, &facts.most_permissive()).profile_read);
+    reads.find(|read| *read != ProfileRead::Nowhere).unwrap_or(ProfileRead::Nowhere)
 }
 
 fn assume_age(law: &ApplicableLaw, terms: &CombinedTerms, facts: &RequestFacts) -> u8 {

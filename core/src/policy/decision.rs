@@ -104,8 +104,8 @@ pub enum HomeStatus {
     Unreachable,
 }
 
-/// The place where an event may be stored, if at all.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+/// The place where an event may be stored, if at all. The place that keeps the least comes first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventPlacement {
     /// The event is dropped.
     None,

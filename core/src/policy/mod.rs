@@ -33,7 +33,7 @@ pub use cases::{
     decision_to_cells, shipped_cases,
 };
 pub use closed_enum::{ClosedEnum, EnumSet, ParseEnumError};
-pub use decide::{decide, decide_with};
+pub use decide::{decide, decide_with, find_possible_profile_read};
 pub use decision::{
     Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
     RequestFacts,

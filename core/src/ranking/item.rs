@@ -32,6 +32,8 @@ pub struct ItemMetadata {
     pub available: bool,
     /// The position in the editors' list, from 1.
     pub editorial_rank: Option<u32>,
+    /// Whether an interest in the item reveals a sensitive attribute.
+    pub is_sensitive: bool,
 }
 
 impl ItemMetadata {
@@ -51,6 +53,7 @@ impl ItemMetadata {
             barred_in: Vec::new(),
             available: true,
             editorial_rank: None,
+            is_sensitive: false,
         }
     }
 }

@@ -64,6 +64,7 @@ column_roles! {
     MinAge "min_age" "The lowest age, in years.",
     Adult "adult" "A flag for a lowest age of 18.",
     BarredIn "barred_in" "The places where the item may not be shown.",
+    Sensitive "sensitive" "The sensitive attributes that an interest in the item reveals.",
     Vector "vector" "The item's vector.",
     EditorialRank "editorial_rank" "The position in the editorial list.",
 }

@@ -304,6 +304,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     ),
     (Adult, &[Exact("adult isadult adultonly")]),
     (BarredIn, &[Exact("barredin")]),
+    (Sensitive, &[Exact("sensitive")]),
     (Vector, &[Exact("vector embedding")]),
     (EditorialRank, &[Exact("editorialrank")]),
 ];

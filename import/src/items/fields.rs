@@ -155,6 +155,14 @@ impl ItemLayout {
             available: self.is_on_offer(cells)?,
             min_age: self.parse_field(cells, MinAge, parse_whole)?.unwrap_or(0).max(adult_age),
             expires_at: self.parse_field(cells, ExpiresAt, parse_instant)?,
+            sensitive: self
+                .read_values(cells, Sensitive)
+                .flat_map(split_list)
+                .filter(|text| {
+                    !["no", "none", "false", "0"].iter().any(|word| text.eq_ignore_ascii_case(word))
+                })
+                .map(str::to_owned)
+                .collect(),
             barred_in: self
                 .read_values(cells, BarredIn)
                 .flat_map(split_list)

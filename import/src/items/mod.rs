@@ -49,6 +49,8 @@ pub struct ItemRow {
     pub expires_at: Option<String>,
     /// The places where the item may not be shown, as they are written.
     pub barred_in: Vec<String>,
+    /// The sensitive attributes that an interest in the item reveals.
+    pub sensitive: Vec<String>,
     /// The vector.
     pub vector: Vec<f32>,
     /// The fields below `attributes`.

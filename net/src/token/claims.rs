@@ -4,15 +4,24 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::policy::{AgeBand, Service};
+use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
 use serde_json::{Map, Value};
 
 use super::settings::IssuerRules;
 use super::{ClientApp, TokenRefusal, TokenScope, VerifiedToken};
 
 /// The claims that an issuer may call by other names.
-pub(super) const RENAMABLE_CLAIMS: [&str; 7] =
-    ["sub", "home", "azp", "scope", "age_band", "child", "child_age_band"];
+pub(super) const RENAMABLE_CLAIMS: [&str; 9] = [
+    "sub",
+    "home",
+    "azp",
+    "scope",
+    "age_band",
+    "child",
+    "child_age_band",
+    "age_assurance",
+    "child_age_assurance",
+];
 
 type ClaimResult<T> = Result<T, TokenRefusal>;
 
@@ -44,6 +53,7 @@ impl TokenClaims {
             home: claims.home()?,
             app: claims.client_app()?,
             age_band: claims.age_band(child.is_some())?,
+            age_assurance: claims.age_assurance(child.is_some())?,
             scopes: claims.scopes()?,
             child,
             expires,
@@ -132,6 +142,17 @@ impl ClaimReader<'_> {
         }
         let child = self.parse_claim("child_age_band", allowed)?;
         Ok(child.filter(|band| *band != AgeBand::Unknown).unwrap_or(AgeBand::UpTo11))
+    }
+
+    fn age_assurance(&self, has_child: bool) -> ClaimResult<AgeAssurance> {
+        let claim = if has_child { "child_age_assurance" } else { "age_assurance" };
+        match self.get_text(claim)? {
+            None | Some("") => Ok(AgeAssurance::Declared),
+            Some(text) => text.parse().map_err(|_| TokenRefusal::Malformed {
+                claim,
+                problem: "allowed: none, declared, estimated, verified",
+            }),
+        }
     }
 
     /// Returns the scopes that the issuer may grant. Unknown scopes belong to other systems and are ignored.

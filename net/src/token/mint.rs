@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::policy::AgeBand;
+use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header};
 use serde_json::json;
@@ -106,6 +106,19 @@ impl TokenMinter {
         token: &NewToken,
         now: UnixMillis,
     ) -> Result<String, jsonwebtoken::errors::Error> {
+        self.mint_with_assurance(token, None, now)
+    }
+
+    /// Returns a signed token that may say how sure the age is.
+    ///
+    /// # Errors
+    /// As for [`TokenMinter::mint`].
+    pub fn mint_with_assurance(
+        &self,
+        token: &NewToken,
+        assurance: Option<AgeAssurance>,
+        now: UnixMillis,
+    ) -> Result<String, jsonwebtoken::errors::Error> {
         let seconds = u64::try_from(now.0 / 1000).unwrap_or_default();
         let scope = token.scopes.iter().map(|s| s.as_str()).collect::<Vec<_>>().join(" ");
         let mut claims = json!({
@@ -115,6 +128,9 @@ impl TokenMinter {
         });
         if let (Some(child), Some(map)) = (&token.child, claims.as_object_mut()) {
             map.insert("child".to_owned(), json!(child));
+        }
+        if let (Some(assurance), Some(map)) = (assurance, claims.as_object_mut()) {
+            map.insert("age_assurance".to_owned(), json!(assurance));
         }
         self.sign(&claims)
     }

@@ -96,6 +96,7 @@ fn a_minted_token_says_what_was_put_in() {
 fn claims_are_checked_one_by_one() {
     let now = NOW.0 / 1000;
     check(json!({}), "ok");
+    check(json!({"age_assurance": "sure"}), "`age_assurance` is malformed");
     check(json!({"aud": ["other", "bailiwick"]}), "ok");
     check(json!({"home": "XX-99"}), "ok");
     check(json!({"age_band": null, "scope": null}), "ok");

@@ -22,6 +22,7 @@ pub(super) struct CatalogState {
     pub(super) editorial_rows: BTreeMap<(u32, ItemId), RowId>,
     pub(super) newest_rows: BTreeSet<(Reverse<UnixMillis>, RowId)>,
     pub(super) rows_by_category: HashMap<String, BTreeSet<RowId>>,
+    pub(super) rows_by_creator: HashMap<String, BTreeSet<(Reverse<UnixMillis>, RowId)>>,
     /// The number of rows by origin.
     pub(super) origin_counts: BTreeMap<String, usize>,
     pub(super) item_index: Option<Arc<LiveIndex>>,
@@ -169,7 +170,11 @@ impl CatalogState {
         if let Some(rank) = metadata.editorial_rank {
             self.editorial_rows.insert((rank, metadata.id.clone()), at);
         }
-        self.newest_rows.insert((Reverse(metadata.published.unwrap_or_default()), at));
+        let dated = (Reverse(metadata.published.unwrap_or_default()), at);
+        self.newest_rows.insert(dated);
+        if let Some(creator) = &metadata.creator {
+            self.rows_by_creator.entry(creator.clone()).or_default().insert(dated);
+        }
         if let Some(origin) = &metadata.origin {
             *self.origin_counts.entry(origin.clone()).or_default() += 1;
         }
@@ -183,7 +188,16 @@ impl CatalogState {
         if let Some(rank) = old.metadata.editorial_rank {
             self.editorial_rows.remove(&(rank, old.metadata.id.clone()));
         }
-        self.newest_rows.remove(&(Reverse(old.metadata.published.unwrap_or_default()), at));
+        let dated = (Reverse(old.metadata.published.unwrap_or_default()), at);
+        self.newest_rows.remove(&dated);
+        if let Some(creator) = &old.metadata.creator
+            && let Some(rows) = self.rows_by_creator.get_mut(creator)
+        {
+            rows.remove(&dated);
+            if rows.is_empty() {
+                self.rows_by_creator.remove(creator);
+            }
+        }
         if let Some(origin) = &old.metadata.origin
             && let Some(count) = self.origin_counts.get_mut(origin)
         {

@@ -98,6 +98,7 @@ pub fn record_to_row(item: ItemRecord) -> ItemRow {
         hidden: !item.available,
         vector: item.vector,
         attributes: item.attributes,
+        sensitive: item.sensitive,
         editorial_rank: item.editorial_rank.unwrap_or_default(),
     }
 }
@@ -122,6 +123,7 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
         available: Some(!row.hidden),
         vector: row.vector,
         attributes: row.attributes,
+        sensitive: row.sensitive,
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
     }
 }
@@ -144,6 +146,7 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
         min_age: u8::try_from(row.min_age).ok()?,
         barred_in: barred.ok()?,
         available: !row.hidden,
+        is_sensitive: !row.sensitive.is_empty(),
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
     })
 }

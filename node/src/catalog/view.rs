@@ -171,6 +171,17 @@ impl CatalogView<'_> {
         self.0.newest_rows.iter().map(|(_, row)| *row)
     }
 
+    /// Returns the rows of a creator, the latest publication first.
+    pub fn rows_of_creator(&self, creator: &str) -> impl Iterator<Item = RowId> + '_ {
+        self.0.rows_by_creator.get(creator).into_iter().flatten().map(|(_, row)| *row)
+    }
+
+    /// Returns whether an interest in the row's item reveals a sensitive attribute.
+    #[must_use]
+    pub fn is_sensitive(&self, row: RowId) -> bool {
+        self.metadata(row).is_some_and(|item| item.is_sensitive)
+    }
+
     /// Returns the rows of a category.
     pub fn rows_in_category(&self, category: &str) -> impl Iterator<Item = RowId> + '_ {
         self.0.rows_by_category.get(category).into_iter().flatten().copied()

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl, Service};
+use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
 use futures::future::BoxFuture;
 
 use super::*;
@@ -23,6 +23,7 @@ fn batch(id: &str, received: UnixMillis) -> BufferedBatch {
             location: "EU-FR".parse().unwrap(),
             service: Service::Social,
             age_band: AgeBand::SixteenSeventeen,
+            age_assurance: AgeAssurance::Verified,
             gpc: GlobalPrivacyControl::Sent,
         },
         events: vec![test_event(id, "canary-item", "like")],

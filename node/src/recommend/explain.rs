@@ -8,6 +8,7 @@ use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 
 use super::content::ContentSource;
+use super::following::FollowedSource;
 use super::item_title;
 use super::sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
 use crate::recommend::co_occurrence::CoOccurrenceSource;
@@ -85,6 +86,7 @@ fn reason_to_proto(
         (ContentSource::IN_VIEW, None) => {
             "new, and has something in common with the item in view".into()
         }
+        (FollowedSource::NAME, _) => "from a source that you follow".into(),
         (CategorySource::NAME, _) => "in the category in view".into(),
         (InterestSource::NAME, _) => "matches the interests you declared".into(),
         (PopularSource::NAME, _) => "popular with many people here".into(),

@@ -51,6 +51,8 @@ pub struct UserHistory {
     pub behavior: Vec<PastInteraction>,
     /// Items of old interactions, of which nothing else is stored.
     pub older_items: Vec<ItemId>,
+    /// Items whose creators the user follows.
+    pub follows: Vec<ItemId>,
     /// Items that must never be shown.
     pub blocked: Vec<ItemId>,
     /// Declared interests.

@@ -3,6 +3,7 @@
 mod co_occurrence;
 mod content;
 mod explain;
+mod following;
 mod history;
 mod popular;
 mod seeds;
@@ -34,6 +35,7 @@ use bailiwick_proto::validate::RecommendQuery;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use co_occurrence::CoOccurrenceSource;
 use content::ContentSource;
+use following::FollowedSource;
 use seeds::SeedItems;
 use sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -44,7 +46,7 @@ use crate::catalog::CatalogView;
 /// Returns the weights of the sources for a user without a history. The descriptions are shown to users.
 fn source_weights(
     ScoreWeights { embedding, co_occurrence, .. }: ScoreWeights,
-) -> [RankingParameter; 14] {
+) -> [RankingParameter; 15] {
     let parameter = |source, weight, description| RankingParameter { source, description, weight };
     let [profile, profile_new] = SeedItems::PROFILE;
     let [session, session_new] = SeedItems::SESSION;
@@ -64,6 +66,7 @@ fn source_weights(
         ),
         parameter(ContentSource::SESSION, 0.2, "what new items share with this session"),
         parameter(ContentSource::IN_VIEW, 0.15, "what new items share with the item in view"),
+        parameter(FollowedSource::NAME, FollowedSource::WEIGHT, "the sources that you follow"),
         parameter(InterestSource::NAME, 0.35, "your declared interests"),
         parameter(CategorySource::NAME, 0.3, "the category in view"),
         parameter(PopularSource::NAME, 0.15, "popularity here"),
@@ -112,12 +115,28 @@ pub struct RecommendationInput<'a> {
     pub rng: CounterRng,
 }
 
+impl RecommendationInput<'_> {
+    /// Returns whether the user's interest in a row may shape the slate. A sensitive item needs `sen`.
+    fn can_use_row(&self, catalog: &CatalogView<'_>, row: RowId) -> bool {
+        self.decision.granted_signals.contains(Signal::Sensitive) || !catalog.is_sensitive(row)
+    }
+
+    fn find_usable_rows(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<RowId> {
+        let mut rows = items_to_rows(catalog, items);
+        rows.retain(|row| self.can_use_row(catalog, *row));
+        rows
+    }
+}
+
 /// Ranks the current items of the catalog for one request.
 #[must_use]
 pub fn recommend_items(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) -> RankingResult {
+    if request.decision.variant == AlgorithmVariant::Silent {
+        return RankingResult::default();
+    }
     run_ranking(catalog.len(), || rank_catalog(request, catalog))
 }
 
@@ -139,7 +158,7 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         true => seed_sets.preferred_categories(catalog, granted),
         false => CategoryDistribution::default(),
     };
-    let rules = RankingRequest {
+    let mut rules = RankingRequest {
         granted_signals: granted,
         limit: usize::try_from(request.query.limit).unwrap_or(usize::MAX),
         constraints: slate_constraints(request.decision),
@@ -155,8 +174,27 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         .served_model()
         .map_or(ScoreWeights::DEFAULT, |model| model.embeddings().score_weights());
     let scorer = build_scorer(score_weights, seed_sets.history_len(rules.granted_signals));
-    let sources = build_sources(request, catalog, &seed_sets);
-    rank_items(&rules, &sources, &build_filters(request, catalog), &scorer, catalog)
+    let mut sources = build_sources(request, catalog, &seed_sets);
+    let filters = build_filters(request, catalog);
+    let mut result = if request.decision.variant == AlgorithmVariant::Following
+        && let follows = request.find_usable_rows(catalog, &request.history.follows)
+        && let Some(followed) =
+            FollowedSource::from_follows(catalog, &follows, &filters, rules.limit)
+    {
+        // Neither the operator's objectives nor chance may reorder such a list.
+        (rules.objectives, rules.exploration) = Default::default();
+        sources.push(Box::new(followed));
+        let mut result = rank_items(&rules, &sources, &filters, &scorer, catalog);
+        FollowedSource::order_slate(&mut result.items);
+        result
+    } else {
+        rank_items(&rules, &sources, &filters, &scorer, catalog)
+    };
+    // A sensitive item in view brings similar ones, but no reason names it.
+    for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {
+        score.explanation_item.take_if(|row| !request.can_use_row(catalog, *row));
+    }
+    result
 }
 
 /// Returns the items that exploration may insert: the newest ones without a released count. So no user's choice
@@ -225,14 +263,16 @@ struct SeedSets {
 impl SeedSets {
     fn from_request(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> Self {
         // Only one of the two is used, so that no explicit opinion counts twice.
-        let profile = match request.decision.variant {
+        let mut profile = match request.decision.variant {
             AlgorithmVariant::ExplicitOnly => {
                 SeedItems::from_explicit(catalog, request.history, request.now)
             }
             _ => SeedItems::from_profile(catalog, request.history, request.now),
         };
+        profile.rows.retain(|(row, _)| request.can_use_row(catalog, *row));
         let in_view = items_to_rows(catalog, &request.query.item).first().copied();
-        let session = SeedItems::from_session(&items_to_rows(catalog, &request.query.session));
+        let session =
+            SeedItems::from_session(&request.find_usable_rows(catalog, &request.query.session));
         Self { profile, session, in_view: SeedItems::from_viewed_item(in_view) }
     }
 
@@ -328,10 +368,9 @@ fn build_filters(
     ];
     // Seen items are behavior. Without that signal, the app may send `exclude`.
     if request.decision.granted_signals.contains(Signal::Behavior) {
-        filters.push(Box::new(ExcludedRowsFilter {
-            reason: "seen",
-            rows: request.history.seen_rows(catalog),
-        }));
+        let mut rows = request.history.seen_rows(catalog);
+        rows.retain(|row| request.can_use_row(catalog, *row));
+        filters.push(Box::new(ExcludedRowsFilter { reason: "seen", rows }));
     }
     filters.push(Box::new(AttributeFilter {
         category: query.filter.category.iter().cloned().collect(),

@@ -2,7 +2,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl, Service};
+use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
 use bailiwick_net::token::{TokenScope, VerifiedToken, check_access};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
@@ -39,6 +39,11 @@ impl VerifiedCaller {
     /// The age band of the user that the request is about.
     pub(super) fn age_band(&self) -> AgeBand {
         self.verified.as_ref().map_or(AgeBand::Unknown, |verified| verified.age_band)
+    }
+
+    /// The certainty of that age.
+    pub(super) fn age_assurance(&self) -> AgeAssurance {
+        self.verified.as_ref().map_or(AgeAssurance::None, |verified| verified.age_assurance)
     }
 
     /// The issuer and subject of the token; `None` for an anonymous caller.

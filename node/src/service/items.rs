@@ -136,6 +136,9 @@ impl CatalogService {
                 Err(failure) => answer.errors.push(line_error(line, failure.message)),
             }
         }
+        if rows.iter().any(|row| !row.sensitive.is_empty()) {
+            self.catalog_group()?.require_log_version(LogVersion::FOURTH)?;
+        }
         if !rows.is_empty() {
             let (committed, outcome) =
                 self.change_catalog(Change::PutItems(PutItems { items: rows }), allowed_by).await?;

@@ -6,7 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
-    AgeBand, ApplicableLaw, Decision, ProfileRead, Ratio, Signal, decide_with,
+    ApplicableLaw, Decision, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_net::token::TokenScope;
@@ -99,7 +99,11 @@ impl RecommendService {
         self.revisions.wait_for(query.revision.as_deref()).await?;
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let mut user = self.users.load_user_context(caller, query.receipt.as_deref(), &law).await?;
-        let facts = user.request_facts(caller, self.context.anonymous_service);
+        let facts = RequestFacts {
+            purpose: query.purpose,
+            local_hour: query.local_hour,
+            ..user.request_facts(caller, self.context.anonymous_service)
+        };
         let decision = user.annotate(decide_with(&law, &facts));
         let log_id = self.users.log_decision("recommend", caller, &facts, &decision)?;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
@@ -173,7 +177,7 @@ impl RecommendService {
             query,
             now: self.context.now(),
             location: &caller.location,
-            age_min: age_min(caller.age_band(), decision),
+            age_min: decision.trace.age,
             history: &history,
             popular: &popular,
             objectives: self.ranking.objectives,
@@ -216,11 +220,6 @@ impl RecommendService {
     }
 }
 
-/// Returns the youngest age that the user can have. For an unknown age, the law sets the value.
-fn age_min(band: AgeBand, decision: &Decision) -> u8 {
-    band.lower_bound().unwrap_or(decision.trace.age)
-}
-
 fn wrong_profile_domain(home: &DomainId) -> Failure {
     Failure::new(
         ErrorKind::Stale,
@@ -246,6 +245,8 @@ fn decision_to_proto(decision: &Decision) -> v1::Decision {
             })
             .collect(),
         granted: decision.granted_signals.iter().map(|signal| signal.to_string()).collect(),
+        duties: decision.duties().into_iter().map(str::to_owned).collect(),
+        linked_store: decision.linked_placement.to_string(),
         ..v1::Decision::default()
     }
 }

@@ -1,6 +1,6 @@
 //! The user's consent, choices and profile for one request. They come from the user's home or from a consent receipt.
 //!
-//! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. Consent then counts as `none`, so no
+//! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. The switch then counts as off, so no
 //! stored signal is granted and none is dropped. The decision itself would give no reason for the poorer answer.
 
 use bailiwick_core::ids::{DomainId, ItemId};
@@ -17,7 +17,7 @@ use super::UserAccess;
 use super::caller::VerifiedCaller;
 use crate::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
 use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
-use crate::users::{ConsentState, ProfileEntry, UserRecord};
+use crate::users::{ConsentState, EventKind, ProfileEntry, UserRecord};
 
 /// Tells whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +63,7 @@ impl UserContext {
     fn home_unreachable() -> Self {
         Self {
             consent_source: ConsentSource::Unread,
+            toggle: PersonalizationToggle::Off,
             home_status: HomeStatus::Unreachable,
             ..Self::anonymous()
         }
@@ -107,6 +108,7 @@ impl UserContext {
     ) -> RequestFacts {
         RequestFacts {
             age_band: caller.age_band(),
+            age_assurance: caller.age_assurance(),
             consent: self.consent,
             toggle: self.toggle,
             gpc: caller.gpc,
@@ -239,6 +241,9 @@ pub(super) fn build_history(
     let Some(record) = record else { return history };
     // A visitor's slice has blocks that home does not know.
     history.blocked.extend(record.blocked_items.iter().map(|block| block.item.clone()));
+    if granted.contains(Signal::Follows) {
+        history.follows.clone_from(&record.profile.follows);
+    }
     if granted.contains(Signal::Explicit) {
         history.explicit = to_past_interactions(&record.profile.explicit);
         let interests = &record.interests;
@@ -261,5 +266,6 @@ fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
         weight: entry.weight,
         at: entry.at,
     };
-    entries.iter().map(touch).collect()
+    // Profiles from before log version 4 hold blocks. A block only takes its own item away.
+    entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()
 }

@@ -244,6 +244,7 @@ fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
         home: facts.home.to_string(),
         service: facts.service.to_string(),
         age_band: facts.age_band.to_string(),
+        age_assurance: facts.age_assurance.to_string(),
         gpc: facts.gpc == bailiwick_core::policy::GlobalPrivacyControl::Sent,
     }
 }

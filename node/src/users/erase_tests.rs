@@ -68,6 +68,7 @@ fn a_whole_life(replica: &mut UsersReplica, who: &str) {
         location: "EU-DE".parse().unwrap(),
         service: bailiwick_core::policy::Service::General,
         age_band: bailiwick_core::policy::AgeBand::Adult,
+        age_assurance: bailiwick_core::policy::AgeAssurance::Declared,
         gpc: bailiwick_core::policy::GlobalPrivacyControl::Absent,
     };
     let events = [

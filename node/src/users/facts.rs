@@ -2,9 +2,11 @@
 
 use bailiwick_core::ids::{IdError, Jurisdiction};
 use bailiwick_core::policy::{
-    AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts, Service,
+    AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
+    Service,
 };
 use bailiwick_proto::store::{DecisionFacts, FactsRow};
+use bailiwick_raft::types::LogVersion;
 
 use super::consent::ConsentState;
 use super::outcome::{ApplyError, CommandRefusal};
@@ -23,6 +25,8 @@ pub struct StoredRequestFacts {
     pub service: Service,
     /// The user's age band.
     pub age_band: AgeBand,
+    /// The certainty of the age.
+    pub age_assurance: AgeAssurance,
     /// Whether the global privacy control was sent.
     pub gpc: GlobalPrivacyControl,
 }
@@ -36,8 +40,26 @@ impl StoredRequestFacts {
             location: self.location.as_str().to_owned(),
             service: self.service.as_str().to_owned(),
             age_band: self.age_band.as_str().to_owned(),
+            age_assurance: (self.age_assurance != AgeAssurance::Declared)
+                .then(|| self.age_assurance.to_string()),
             gpc: self.gpc == GlobalPrivacyControl::Sent,
         }
+    }
+
+    /// Returns the facts in the words that all replicas of a log know. Before version 4, a guessed adult age is unknown.
+    #[must_use]
+    pub fn for_log_version(&self, version: LogVersion) -> Self {
+        let mut facts = self.clone();
+        if version < LogVersion::FOURTH {
+            if (self.age_band, self.age_assurance) == (AgeBand::Adult, AgeAssurance::None) {
+                facts.age_band = AgeBand::Unknown;
+            }
+            if self.service == Service::VideoOnDemand {
+                facts.service = Service::General;
+            }
+            facts.age_assurance = AgeAssurance::Declared;
+        }
+        facts
     }
 
     /// Reads the facts from protobuf. A value that this version doesn't know is an error, never a guess.
@@ -52,6 +74,10 @@ impl StoredRequestFacts {
             location: Jurisdiction::new(message.location.as_str())?,
             service: message.service.parse()?,
             age_band: message.age_band.parse()?,
+            age_assurance: message
+                .age_assurance
+                .as_deref()
+                .map_or(Ok(AgeAssurance::Declared), str::parse)?,
             gpc: if message.gpc {
                 GlobalPrivacyControl::Sent
             } else {
@@ -65,6 +91,7 @@ impl StoredRequestFacts {
     pub fn to_request_facts(&self, consent: &ConsentState) -> RequestFacts {
         RequestFacts {
             age_band: self.age_band,
+            age_assurance: self.age_assurance,
             consent: consent.consent,
             toggle: consent.toggle,
             gpc: self.gpc,

@@ -14,6 +14,8 @@ use super::schema::FORMAT;
 
 /// The most entries in each of the two lists.
 pub(super) const ENTRIES_MAX: usize = 500;
+/// The most follows. With the longest ids they take two thirds of a profile.
+const FOLLOWS_MAX: usize = 200;
 /// The most bytes of the encoded profile.
 pub(super) const PROFILE_BYTES_MAX: usize = 48 << 10;
 
@@ -48,6 +50,19 @@ impl ProfileBuilder {
         }
     }
 
+    /// Adds a follow to the list of its own.
+    pub(super) fn add_follow(&mut self, event: &UserEvent) {
+        self.changed = true;
+        match self.row.follows.iter_mut().find(|old| old.item == event.item.as_str()) {
+            Some(old) => old.at_ms = old.at_ms.max(event.at.0),
+            None => self.row.follows.push(Interaction {
+                item: event.item.to_string(),
+                at_ms: event.at.0,
+                ..Interaction::default()
+            }),
+        }
+    }
+
     /// Removes the block or the dislike of the event's item.
     pub(super) fn remove_rejection(&mut self, event: &UserEvent) {
         let count = self.row.explicit.len();
@@ -64,6 +79,7 @@ impl ProfileBuilder {
             return None;
         }
         self.row.format = FORMAT;
+        truncate_to_newest(&mut self.row.follows, FOLLOWS_MAX);
         let mut dropped = truncate_to_newest(&mut self.row.explicit, ENTRIES_MAX);
         dropped.append(&mut truncate_to_newest(&mut self.row.behaviour, ENTRIES_MAX));
         let previous = std::mem::take(&mut self.row.older);

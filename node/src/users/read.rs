@@ -17,7 +17,7 @@ use bytes::Bytes;
 use super::command::CommandBuildError;
 use super::consent::{ConsentState, DeclaredInterests};
 use super::erase::erasure_row_key;
-use super::event::UserEvent;
+use super::event::{EventKind, UserEvent};
 use super::facts::StoredRequestFacts;
 use super::outcome::CommandRefusal;
 use super::schema::{UsersRowKind, VersionedRow};
@@ -90,6 +90,8 @@ pub struct UserProfile {
     pub behavior: Vec<ProfileEntry>,
     /// Items whose entries were pushed out of both lists by newer ones.
     pub older_items: Vec<ItemId>,
+    /// Items whose creators the user follows. One may stand twice.
+    pub follows: Vec<ItemId>,
 }
 
 /// An item that must never be shown to the user.
@@ -445,7 +447,11 @@ impl TryFrom<ProfileRow> for UserProfile {
             entries.into_iter().map(ProfileEntry::try_from).collect::<Result<Vec<_>, _>>()
         };
         let older = row.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
+        // Before log version 4, follows stand among the opinions alone.
+        let opinions = row.explicit.iter().filter(|entry| entry.kind == EventKind::Follow.as_str());
+        let follows = row.follows.iter().chain(opinions).map(|entry| entry.item.parse());
         Ok(Self {
+            follows: follows.collect::<Result<_, _>>()?,
             explicit: part(row.explicit)?,
             behavior: part(row.behaviour)?,
             older_items: older,

@@ -83,10 +83,12 @@ pub(super) fn apply(
         let counted = !command.uncounted && count_user_once(batch, user, key, event, now)?;
         let counted_day = day_of(now).filter(|_| counted);
         batch.put_sealed(key, row, &EventRow { counted_day, ..event.to_row() })?;
-        if !command.instructions_only {
+        let is_model_2 = batch.log_version() >= LogVersion::FOURTH;
+        if !(command.instructions_only || is_model_2 && event.kind == EventKind::Block) {
             profile.add_event(event);
         }
         match event.kind {
+            EventKind::Follow if is_model_2 => profile.add_follow(event),
             EventKind::Block => blocks.add_block(batch, event)?,
             EventKind::Dislike if batch.log_version() >= LogVersion::THIRD => {
                 blocks.add_block(batch, event)?

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use bailiwick_core::policy::ParseEnumError;
+use bailiwick_core::policy::{ParseEnumError, Signal};
 
 /// The kind of an event: an action of a user on an item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,6 +62,20 @@ impl EventKind {
             Self::Block => "block",
             Self::Cart => "cart",
             Self::Unblock => "unblock",
+        }
+    }
+
+    /// Returns the signal that the event needs to be linked to its user. Home keeps instructions without it too.
+    #[must_use]
+    pub fn required_signal(self) -> Signal {
+        match self {
+            Self::Impression | Self::View | Self::Cart | Self::Play | Self::Purchase => {
+                Signal::Behavior
+            }
+            Self::Like | Self::Dislike | Self::Rate | Self::Block | Self::Unblock => {
+                Signal::Explicit
+            }
+            Self::Follow => Signal::Follows,
         }
     }
 

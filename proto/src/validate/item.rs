@@ -45,6 +45,8 @@ pub struct ItemRecord {
     pub attributes: BTreeMap<String, String>,
     /// The item's position in the editorial list, from 1.
     pub editorial_rank: Option<u32>,
+    /// The sensitive attributes that an interest in the item reveals.
+    pub sensitive: Vec<String>,
 }
 
 /// Checks an item.
@@ -69,6 +71,11 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
         vector: validate_vector(found.vector)?,
         attributes: validate_attributes(found.attributes)?,
         editorial_rank: found.editorial_rank.map(validate_editorial_rank).transpose()?,
+        sensitive: Vec::from_iter(validate_labels(
+            "sensitive",
+            &found.sensitive,
+            limits::CATEGORIES_MAX,
+        )?),
     })
 }
 

@@ -162,7 +162,7 @@ async fn packs_are_shown_as_they_are_enforced() {
     let (status, _, found) = rig.send_as(("EU-DE", "policy:read"), call, "").await;
     let listed = found["policies"].as_array().unwrap();
     assert!(status == 200 && listed.iter().any(|pack| pack["pack"] == "EU-DE"), "{found}");
-    let call = ("GET", "/v1/policies/EU-DE?version=1");
+    let call = ("GET", "/v1/policies/EU-DE?version=2");
     let (_, _, found) = rig.send_as(("EU-DE", "policy:read"), call, "").await;
     assert!(found["source"].as_str().unwrap().contains(r#"pack = "EU-DE""#));
     assert!(found["summary"]["hash"].as_str().unwrap().starts_with("sha256:"));

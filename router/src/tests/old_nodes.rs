@@ -73,3 +73,22 @@ async fn a_restriction_goes_only_to_nodes_that_know_it() {
     assert_eq!(calls_seen, [0, 15, 0, 0]);
     rig.end().await;
 }
+
+/// An old node would rank advertising as a feed, and forget that an item is sensitive.
+#[tokio::test]
+async fn no_old_node_gets_a_purpose_or_a_sensitive_item() {
+    let rig = rig("eu", "EU-DE").await;
+    rig.nodes.values().for_each(|node| node.make_old());
+    for (call, body, expected) in [
+        (RECOMMEND, r#"{"purpose": "feed"}"#, 200),
+        (RECOMMEND, r#"{"purpose": "advertising"}"#, 503),
+        (("PUT", "/v1/items"), r#"{"item": "a", "sensitive": ["health"]}"#, 503),
+    ] {
+        assert_eq!(
+            rig.send_as(("EU-DE", "recommend items:write"), call, body).await.0,
+            expected,
+            "{body}"
+        );
+    }
+    rig.end().await;
+}

@@ -27,6 +27,7 @@ pub(crate) struct BatchedUpload<'a, R> {
     line_numbers: Vec<u32>,
     batch: Vec<Bytes>,
     batch_bytes: usize,
+    version_needed: CallVersion,
     report: R,
 }
 
@@ -38,6 +39,7 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
             line_numbers: Vec::new(),
             batch: Vec::new(),
             batch_bytes: 0,
+            version_needed: CallVersion::FIRST,
             report: R::default(),
         }
     }
@@ -68,6 +70,7 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
 
     /// Adds the row of line `number`. The node checks it, once, while it converts it.
     pub(crate) async fn add_row(&mut self, number: u32, row: R::Row) -> Result<(), Failure> {
+        self.version_needed = self.version_needed.max(R::version_needed(&row));
         let message = row.encode_to_vec();
         self.batch_bytes += message.len();
         self.line_numbers.push(number);
@@ -84,7 +87,7 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
             (std::mem::take(&mut self.line_numbers), std::mem::take(&mut self.batch));
         let Some(&first) = lines.first() else { return Ok(()) };
         self.batch_bytes = 0;
-        let answer = self.state.call_nodes(self.request, batch, CallVersion::FIRST).await;
+        let answer = self.state.call_nodes(self.request, batch, self.version_needed).await;
         let answer = answer.map_err(|failure| {
             let progress = self.report.describe_progress();
             let message = format!("{} ({progress}; send again from line {first})", failure.message);

@@ -1,6 +1,7 @@
 //! The summaries of uploads. Each kind of upload has its own.
 
 use bailiwick_core::limits;
+use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::v1;
 use prost::Message;
 use serde::Serialize;
@@ -16,6 +17,11 @@ pub(crate) trait UploadReport: Default {
     /// The answer for a batch, and for the whole upload.
     type Answer: Message + Serialize + Default;
     const BATCH_ROWS_MAX: usize;
+
+    /// Returns the oldest version of a node that heeds every restriction in a row.
+    fn version_needed(_row: &Self::Row) -> CallVersion {
+        CallVersion::FIRST
+    }
 
     fn add_error(&mut self, line: u32, error: String);
     /// Adds a node's answer. `find_line` returns the line of a row of its batch.
@@ -34,6 +40,10 @@ impl UploadReport for ItemReport {
     type Row = v1::Item;
     type Answer = v1::PutItemsResponse;
     const BATCH_ROWS_MAX: usize = 200;
+
+    fn version_needed(item: &v1::Item) -> CallVersion {
+        if item.sensitive.is_empty() { CallVersion::FIRST } else { CallVersion::THIRD }
+    }
 
     fn add_error(&mut self, line: u32, error: String) {
         if self.answer.errors.len() < ERRORS_MAX {

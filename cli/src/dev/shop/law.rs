@@ -97,8 +97,9 @@ fn explain_ranking(decision: &v1::Decision, node: &v1::ServedBy) -> LawStep {
 }
 
 fn explain_storage(decision: &v1::Decision) -> LawStep {
-    let (class, domain) =
-        decision.event_store.split_once('@').unwrap_or((&decision.event_store, ""));
+    let may_link = decision.granted.iter().any(|code| code == Signal::Explicit.as_str());
+    let store = if may_link { &decision.linked_store } else { &decision.event_store };
+    let (class, domain) = store.split_once('@').unwrap_or((store, ""));
     LawStep {
         question: "What happens to a like?",
         answer: match class {

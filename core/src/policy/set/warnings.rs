@@ -22,7 +22,12 @@ impl PackSet {
                 .iter()
                 .any(|timeline| timeline.is_in_force(file, day.max(file.effective_from())))
             {
-                notes.extend(check_review(file, day));
+                // A version of schema 1 that ends when its successor starts needs no review.
+                let end = file.effective_to().and(file.expires_on());
+                let has_successor = end.is_some_and(|end| {
+                    self.timelines.iter().all(|timeline| !timeline.is_in_force(file, end))
+                });
+                notes.extend(check_review(file, day).filter(|_| !has_successor));
                 notes.extend(file.transfers().iter().filter_map(|transfer| {
                     let ended = transfer.until.filter(|last| *last < day)?.to_string();
                     Some(WarningKind::TransferEnded { domains: transfer.to.to_string(), ended })

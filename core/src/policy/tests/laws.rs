@@ -145,6 +145,11 @@ fn check_decision(packs: &PackSet, input: &DecisionInput) {
     assert_eq!(full.variant.reads_profile(), full.profile_read != ProfileRead::Nowhere);
     assert!(facts.purpose != ListPurpose::Feed || full.variant != AlgorithmVariant::Silent);
     assert_no_more(&full, &decide_with(&law, &facts.most_permissive()));
+    let head = RequestFacts { purpose: ListPurpose::Feed, local_hour: LocalHour::UNKNOWN, ..facts };
+    assert!(
+        [ProfileRead::Nowhere, find_possible_profile_read(&law, &head)]
+            .contains(&full.profile_read)
+    );
     let mut stricter = vec![
         RequestFacts { toggle: PersonalizationToggle::Off, ..facts },
         RequestFacts { gpc: GlobalPrivacyControl::Sent, ..facts },

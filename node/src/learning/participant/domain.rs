@@ -1,6 +1,6 @@
 //! The node that represents its domain in a session, whichever node coordinates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -9,6 +9,7 @@ use bailiwick_core::learning::{
     ContrastiveParams, EmbeddingModel, InteractionMatrix, TrainingRound,
 };
 use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::{Signal, decide_with};
 use bailiwick_proto::failure::Failure;
 use ring::rand::SystemRandom;
 
@@ -22,6 +23,7 @@ use crate::learning::{
     AggregationError, ItemNumbering, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt, RunId,
     UpdateQuota, training_options,
 };
+use crate::users::TrainingProfile;
 
 /// The id, run and participants of a session.
 #[derive(Debug, Clone)]
@@ -225,7 +227,7 @@ impl FederatedLearning {
         departed: Option<DepartedUsers<'_>>,
     ) -> Result<Pinned<InteractionMatrix>, TrainingDataError> {
         let now = (self.clock)();
-        let permits = |person: &crate::users::TrainingProfile| {
+        let permits = |person: &TrainingProfile| {
             let home = &person.facts.home;
             may_train_on(
                 &self.policy.resolve(home, home, now),
@@ -234,12 +236,26 @@ impl FederatedLearning {
                 total_epsilon,
             )
         };
+        let sensitive: BTreeSet<_> = self
+            .catalog
+            .view()
+            .iter_items()
+            .filter(|(_, item)| item.is_sensitive)
+            .map(|(_, item)| item.id.clone())
+            .collect();
+        let has_sensitive_signal = |TrainingProfile { facts, consent, .. }: &TrainingProfile| {
+            let law = self.policy.resolve(&facts.home, &facts.home, now);
+            decide_with(&law, &facts.to_request_facts(consent))
+                .granted_signals
+                .contains(Signal::Sensitive)
+        };
         read_interactions(
             &self.shard_readers,
             &self.local_domain,
             numbering,
             most,
             &permits,
+            &|person, item| !sensitive.contains(item) || has_sensitive_signal(person),
             departed,
         )
     }

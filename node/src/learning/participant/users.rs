@@ -70,6 +70,7 @@ pub fn may_train_on(
     law.home.domain.as_ref() == Some(local_domain.domain())
         && decision.event_placement == EventPlacement::Linked(local_domain.domain().clone())
         && decision.trace.age >= ADULT_AGE
+        && !decision.trace.terms.has_age_rule
         && decision
             .epsilon_max()
             .is_none_or(|most| total_epsilon.is_some_and(|epsilon| epsilon <= most))
@@ -125,7 +126,7 @@ impl DepartedUsers<'_> {
 type TaggedItems = (u64, Vec<u32>);
 
 /// Reads the items of a domain's users, as numbers of the run. Each user counts with the newest `most` items. Only
-/// users that `permits` accepts are included. Blocks on the disk.
+/// users that `permits` accepts are included, with the items that `permits_item` accepts. Blocks on the disk.
 ///
 /// # Errors
 /// [`TrainingDataError`]. A single user who can't be read stops the whole read.
@@ -135,6 +136,7 @@ pub fn read_interactions(
     numbering: &ItemNumbering,
     most: usize,
     permits: &dyn Fn(&TrainingProfile) -> bool,
+    permits_item: &dyn Fn(&TrainingProfile, &ItemId) -> bool,
     departed: Option<DepartedUsers<'_>>,
 ) -> Result<Pinned<InteractionMatrix>, TrainingDataError> {
     let (mut kept, mut left): (Vec<TaggedItems>, u32) = (Vec::new(), 0);
@@ -151,7 +153,10 @@ pub fn read_interactions(
                 };
                 let person = person.get_local(local_domain)?;
                 if permits(person) {
-                    kept.push((user_tag(key), liked_items(&person.profile, numbering)));
+                    let find_number = |item: &ItemId| {
+                        numbering.number_of(item).filter(|_| permits_item(person, item))
+                    };
+                    kept.push((user_tag(key), liked_items(&person.profile, find_number)));
                 } else if departed.is_some_and(|departed| departed.has_left(person)) {
                     left = left.saturating_add(1);
                 }
@@ -189,14 +194,14 @@ fn user_tag(person: &UserKey) -> u64 {
 }
 
 /// The items that a user liked or used, oldest first, without those that the user dislikes.
-fn liked_items(profile: &UserProfile, numbering: &ItemNumbering) -> Vec<u32> {
+fn liked_items(profile: &UserProfile, find_number: impl Fn(&ItemId) -> Option<u32>) -> Vec<u32> {
     let disliked: BTreeSet<&ItemId> =
         profile.explicit.iter().filter(|touch| touch.weight < 0.0).map(|t| &t.item).collect();
     let mut newest = BTreeMap::new();
     for touch in profile.explicit.iter().chain(&profile.behavior) {
         if touch.weight > 0.0
             && !disliked.contains(&touch.item)
-            && let Some(number) = numbering.number_of(&touch.item)
+            && let Some(number) = find_number(&touch.item)
         {
             let at = newest.entry(number).or_insert(touch.at);
             *at = touch.at.max(*at);

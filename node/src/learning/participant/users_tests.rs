@@ -8,8 +8,8 @@ use bailiwick_core::learning::{
 };
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_core::policy::{
-    AgeBand, ApplicableLaw, Consent, GlobalPrivacyControl, PackFile, PackSet, PackSource,
-    PersonalizationToggle, Service, decide_with,
+    AgeAssurance, AgeBand, ApplicableLaw, Consent, GlobalPrivacyControl, PackFile, PackSet,
+    PackSource, PersonalizationToggle, Service, decide_with,
 };
 
 use crate::learning::*;
@@ -25,6 +25,9 @@ const PACKS: [&str; 4] = [
     include_str!("../../../../deploy/policies/US-CA.2026.toml"),
 ];
 
+/// An item that the run knows, and that nobody may be trained on.
+const SENSITIVE_ITEM: &str = "i19";
+
 fn packs() -> PackSet {
     let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
     PackSet::compile_lenient(PACKS.map(read)).0
@@ -36,6 +39,7 @@ fn facts(age_band: AgeBand) -> StoredRequestFacts {
         location: "EU-DE".parse().unwrap(),
         service: Service::General,
         age_band,
+        age_assurance: AgeAssurance::Declared,
         gpc: GlobalPrivacyControl::Absent,
     }
 }
@@ -98,8 +102,16 @@ fn read_by(
     let permits = |person: &crate::users::TrainingProfile| {
         may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
     };
-    let people =
-        read_interactions(&groups, &local_domain, &numbering, 100, &permits, departed).unwrap();
+    let people = read_interactions(
+        &groups,
+        &local_domain,
+        &numbering,
+        100,
+        &permits,
+        &|_, item| item.as_str() != SENSITIVE_ITEM,
+        departed,
+    )
+    .unwrap();
     people.into_local(&local_domain).unwrap()
 }
 
@@ -284,7 +296,11 @@ fn a_person_counts_with_what_they_liked_and_within_bounds() {
     let mut replica = UsersReplica::new();
     let adult = facts(AgeBand::Adult);
     add(&mut replica, "anna", 0, Some(&adult), choice(Consent::Granted));
-    let dislike = [test_event("d", "i04", "dislike"), test_event("v", "i09", "view")];
+    let dislike = [
+        test_event("d", "i04", "dislike"),
+        test_event("v", "i09", "view"),
+        test_event("s", SENSITIVE_ITEM, "like"),
+    ];
     replica.record_events("anna", &dislike);
     let people = read(&replica);
     assert_eq!(people.rows().collect::<Vec<_>>(), [&[0, 1, 5, 9, 16]]);

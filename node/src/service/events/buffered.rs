@@ -33,16 +33,16 @@ impl EventService {
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let unreachable = RequestFacts { home_status: HomeStatus::Unreachable, ..facts };
         let most = decide_with(law, &unreachable.most_permissive());
-        let domain = match &most.event_placement {
-            EventPlacement::Buffer(domain) | EventPlacement::Linked(domain) => domain.clone(),
-            EventPlacement::Aggregate => self.context.domain().clone(),
-            EventPlacement::None if self.is_home(law) && pending.has_instructions() => {
-                pending.events.retain(|event| event.kind.is_instruction());
-                self.context.domain().clone()
-            }
-            EventPlacement::None => {
-                return Ok(build_response(&most, &CommandOutcome::default(), None));
-            }
+        pending.events.retain(|event| {
+            self.place_event(&most, event) != EventPlacement::None
+                || event.kind.is_instruction() && self.is_home(law)
+        });
+        if pending.events.is_empty() {
+            return Ok(build_response(&EventPlacement::None, &CommandOutcome::default(), None));
+        }
+        let domain = match self.place_batch(&most, &pending.events) {
+            EventPlacement::Buffer(domain) | EventPlacement::Linked(domain) => domain,
+            EventPlacement::Aggregate | EventPlacement::None => self.context.domain().clone(),
         };
         if domain != *self.context.domain() {
             return Err(Failure::new(

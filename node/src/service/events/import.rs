@@ -8,7 +8,9 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
-use bailiwick_core::policy::{AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with};
+use bailiwick_core::policy::{
+    AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with,
+};
 use bailiwick_net::token::VerifiedToken;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::imports_server::Imports;
@@ -127,6 +129,7 @@ impl ImportService {
                     home,
                     service,
                     age_band: row.age_band,
+                    age_assurance: AgeAssurance::Declared,
                     gpc,
                 };
                 UserRows { key, facts, consent: Consent::None, events: Vec::new() }
@@ -226,9 +229,9 @@ impl ImportService {
         let stored = read::read_request_facts(shard.group.reader(), &shard.cipher, &user.key)?;
         let Some(stored) = stored else { return Ok(user.facts.clone()) };
         let stored = self.events.context.open_local(&stored)?.clone();
-        let age_band =
-            if stored.age_band == AgeBand::Unknown { user.facts.age_band } else { stored.age_band };
-        Ok(StoredRequestFacts { age_band, ..stored })
+        let StoredRequestFacts { age_band, age_assurance, .. } =
+            *if stored.age_band == AgeBand::Unknown { &user.facts } else { &stored };
+        Ok(StoredRequestFacts { age_band, age_assurance, ..stored })
     }
 
     /// Stores the rows' consent if the user has made no choice, and returns the choices that hold. A refusal also

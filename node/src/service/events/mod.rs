@@ -65,10 +65,6 @@ impl PendingEvents<'_> {
             false => Ok(()),
         }
     }
-
-    fn has_instructions(&self) -> bool {
-        self.events.iter().any(|event| event.kind.is_instruction())
-    }
 }
 
 /// The reason why a group did not store events.
@@ -146,7 +142,10 @@ impl EventService {
             return self.buffer_events(&law, pending, facts).await;
         }
         let mut decision = decide_with(&law, &facts);
-        let is_linked = matches!(decision.event_placement, EventPlacement::Linked(_));
+        let is_linked = pending
+            .events
+            .iter()
+            .all(|event| matches!(self.place_event(&decision, event), EventPlacement::Linked(_)));
         // This replica may not know yet that the user has just consented. The leader does.
         if !is_linked
             && self.is_home(&law)
@@ -188,7 +187,8 @@ impl EventService {
         pending: &PendingEvents<'_>,
         decision: &Decision,
     ) -> Result<v1::RecordEventsResponse, RecordError> {
-        match &decision.event_placement {
+        let placement = self.place_batch(decision, &pending.events);
+        match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
             EventPlacement::Linked(domain) if domain == self.context.domain() => {
                 if !self.is_home(law) {
@@ -207,7 +207,7 @@ impl EventService {
         let (outcome, log_index) = stored.total();
         let revision =
             self.revisions.mint(pending.shard.group.id(), log_index).filter(|_| log_index > 0);
-        let mut response = build_response(decision, &outcome, revision);
+        let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
             let error = "blocks and dislikes can't be kept here now; name their items in `exclude`"
                 .to_owned();
@@ -240,6 +240,7 @@ fn facts_from_caller(caller: &VerifiedCaller, anonymous: Service) -> StoredReque
         location: caller.location.clone(),
         service: caller.service_or(anonymous),
         age_band: caller.age_band(),
+        age_assurance: caller.age_assurance(),
         gpc: caller.gpc,
     }
 }
@@ -257,7 +258,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
 }
 
 fn build_response(
-    decision: &Decision,
+    placement: &EventPlacement,
     applied: &CommandOutcome,
     revision: Option<String>,
 ) -> v1::RecordEventsResponse {
@@ -265,7 +266,7 @@ fn build_response(
         accepted: applied.accepted,
         duplicates: applied.duplicates,
         past: applied.erased,
-        stored: decision.event_placement.to_string(),
+        stored: placement.to_string(),
         revision,
         errors: Vec::new(),
     }

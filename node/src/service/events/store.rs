@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::{Decision, EventPlacement};
+use bailiwick_core::policy::{Decision, EventPlacement, Signal};
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
@@ -36,6 +36,33 @@ impl StoredEvents {
 }
 
 impl EventService {
+    /// Returns the place of one event. It depends on the event's kind, and on whether its item is sensitive.
+    pub(super) fn place_event(&self, decision: &Decision, event: &UserEvent) -> EventPlacement {
+        let catalog = self.item_catalog.view();
+        let sensitive = catalog
+            .find_row(&event.item)
+            .filter(|row| catalog.is_sensitive(*row))
+            .map(|_| Signal::Sensitive);
+        decision.place_event(sensitive.into_iter().chain([event.kind.required_signal()]).collect())
+    }
+
+    /// Returns the place of the event of which the most is kept. An instruction never leads away from home.
+    pub(super) fn place_batch(&self, decision: &Decision, events: &[UserEvent]) -> EventPlacement {
+        let here = self.context.domain();
+        let ranked = events.iter().map(|event| {
+            let stays = event.kind.is_instruction() && decision.home_domain.as_ref() == Some(here);
+            match self.place_event(decision, event) {
+                EventPlacement::Linked(domain) | EventPlacement::Buffer(domain)
+                    if stays && domain != *here =>
+                {
+                    EventPlacement::None
+                }
+                placement => placement,
+            }
+        });
+        ranked.max().unwrap_or(EventPlacement::None)
+    }
+
     /// Links or counts events, as far as the decision allows that here. Home keeps instructions in any case.
     pub(super) async fn store_as_decided(
         &self,
@@ -44,22 +71,27 @@ impl EventService {
     ) -> Result<StoredEvents, RecordError> {
         let (counting, here) = (CountingPolicy::from_decision(decision), self.context.domain());
         let mut stored = StoredEvents::default();
-        if matches!(&decision.event_placement, EventPlacement::Linked(domain) if domain == here) {
-            stored.linked = self.store_linked(pending, counting).await?;
-            return Ok(stored);
+        let (mut linked, mut instructions, mut counted) = (Vec::new(), Vec::new(), Vec::new());
+        for event in pending.events.iter().cloned() {
+            match self.place_event(decision, &event) {
+                EventPlacement::Linked(domain) if domain == *here => linked.push(event),
+                _ if event.kind.is_instruction() => instructions.push(event),
+                EventPlacement::Aggregate => counted.push(event),
+                _ => {}
+            }
         }
-        let (instructions, others): (Vec<_>, Vec<_>) =
-            pending.events.iter().cloned().partition(|event| event.kind.is_instruction());
+        stored.linked = self.store_linked(pending, &linked, counting).await?;
         if !instructions.is_empty() {
             let is_upgraded = pending.shard.group.require_log_version(LogVersion::THIRD).is_ok();
             match is_upgraded && decision.home_domain.as_ref() == Some(here) {
-                true => stored.linked = self.store_instructions(pending, &instructions).await?,
+                true => add_outcome(
+                    &mut stored.linked,
+                    &self.store_instructions(pending, &instructions).await?,
+                ),
                 false => stored.has_lost_instructions = true,
             }
         }
-        if decision.event_placement == EventPlacement::Aggregate {
-            stored.counted = self.store_aggregate(pending, &others, counting).await?;
-        }
+        stored.counted = self.store_aggregate(pending, &counted, counting).await?;
         Ok(stored)
     }
 
@@ -91,17 +123,19 @@ impl EventService {
     async fn store_linked(
         &self,
         pending: &PendingEvents<'_>,
+        events: &[UserEvent],
         counting: CountingPolicy,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         let shard = pending.shard;
         let mut stored = (CommandOutcome::default(), 0);
-        for (counting, events) in self.divide_events(&pending.events, counting) {
+        let facts = pending.facts.for_log_version(shard.group.reader().log_version());
+        for (counting, events) in self.divide_events(events, counting) {
             let build = |_| {
                 shard.builder.record_linked_events(
                     shard.group.reader(),
                     &pending.key,
                     &events,
-                    Some(&pending.facts),
+                    Some(&facts),
                     counting,
                     CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() },
                 )

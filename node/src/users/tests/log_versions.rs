@@ -25,3 +25,21 @@ fn an_instruction_without_consent_makes_no_profile() {
     let record = group.read_user("max").unwrap();
     assert_eq!((record.blocked_items.len(), record.profile.explicit.len()), (1, 0));
 }
+
+#[test]
+fn a_follow_outlives_a_like_and_a_block_is_no_opinion_once_all_members_would_agree() {
+    for (version, expected) in [(LogVersion::THIRD, (0, 2)), (LogVersion::FOURTH, (1, 1))] {
+        let mut group = UsersReplica::new();
+        group.log_version = version;
+        group.record_events(
+            "max",
+            &[
+                test_event("f", "318", "follow"),
+                test_event("l", "318", "like"),
+                test_event("b", "7", "block"),
+            ],
+        );
+        let profile = group.read_user("max").unwrap().profile;
+        assert_eq!((profile.follows.len(), profile.explicit.len()), expected, "{version}");
+    }
+}

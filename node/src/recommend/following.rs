@@ -1,0 +1,89 @@
+//! The head of a `following` list: the items of followed creators, newest first.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use bailiwick_core::policy::{Signal, SignalSet};
+use bailiwick_core::ranking::{
+    CandidateFilter, CandidateSource, ItemLookup as _, RowFilter, RowId, ScoredItem, SourceError,
+    SourceScore,
+};
+
+use crate::catalog::CatalogView;
+
+/// The newest items of followed creators, as many as fit into the slate.
+pub(super) struct FollowedSource {
+    rows: Vec<RowId>,
+}
+
+impl FollowedSource {
+    pub(super) const NAME: &'static str = "followed";
+    /// Half of this weight exceeds all contextual sources together. So only the packs' minimums displace such an item.
+    pub(super) const WEIGHT: f32 = 4.0;
+
+    /// Returns the source, if it has an item. A follow names an item and means its creator, or the item if it has none.
+    pub(super) fn from_follows(
+        catalog: &CatalogView<'_>,
+        follows: &[RowId],
+        filters: &[Box<dyn CandidateFilter>],
+        limit: usize,
+    ) -> Option<Self> {
+        let passes = |row| {
+            catalog
+                .metadata(row)
+                .is_some_and(|item| filters.iter().all(|filter| filter.is_allowed(row, item)))
+        };
+        let filter = RowFilter::new(&passes);
+        let creators: BTreeSet<_> =
+            follows.iter().filter_map(|row| catalog.metadata(*row)?.creator.as_deref()).collect();
+        let mut rows: Vec<_> = filter.select(follows.iter().copied()).collect();
+        for creator in creators {
+            rows.extend(filter.select(catalog.rows_of_creator(creator)).take(limit));
+        }
+        rows.sort_by_cached_key(|row| {
+            catalog
+                .metadata(*row)
+                .map(|item| (Reverse(item.published.unwrap_or_default()), &item.id))
+        });
+        rows.dedup();
+        rows.truncate(limit);
+        (!rows.is_empty()).then_some(Self { rows })
+    }
+
+    /// Lets nothing but their dates order the followed items of a slate.
+    pub(super) fn order_slate(items: &mut [ScoredItem]) {
+        for item in items.iter_mut() {
+            if let Some(own) =
+                item.contributions.iter().find(|(score, _)| score.source == Self::NAME).cloned()
+            {
+                (item.score, item.contributions) = (own.1, vec![own]);
+            }
+        }
+        items.sort_by(|a, b| b.score.total_cmp(&a.score));
+    }
+}
+
+impl CandidateSource for FollowedSource {
+    fn name(&self) -> &'static str {
+        Self::NAME
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        SignalSet::from_iter([Signal::Follows])
+    }
+
+    fn find_candidates(
+        &self,
+        wanted: usize,
+        filter: &RowFilter<'_>,
+    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
+        let score = |place| SourceScore {
+            source: Self::NAME,
+            signal: Some(Signal::Follows),
+            score: 0.5 + 0.5 / f32::from(place),
+            explanation_item: None,
+        };
+        let scored = self.rows.iter().copied().zip((1..u16::MAX).map(score));
+        Ok(scored.filter(|(row, _)| filter.allows(*row)).take(wanted).collect())
+    }
+}
