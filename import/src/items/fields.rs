@@ -158,9 +158,7 @@ impl ItemLayout {
             sensitive: self
                 .read_values(cells, Sensitive)
                 .flat_map(split_list)
-                .filter(|text| {
-                    !["no", "none", "false", "0"].iter().any(|word| text.eq_ignore_ascii_case(word))
-                })
+                .filter(|text| !is_denial(text))
                 .map(str::to_owned)
                 .collect(),
             barred_in: self
@@ -193,4 +191,9 @@ fn parse_vector(text: &str) -> Option<Vec<f32>> {
         .flat_map(str::split_whitespace)
         .map(|part| part.parse().ok().filter(|number: &f32| number.is_finite()))
         .collect()
+}
+
+/// Returns whether a cell says that its list is empty.
+fn is_denial(text: &str) -> bool {
+    ["no", "none", "false", "0"].iter().any(|word| text.eq_ignore_ascii_case(word))
 }

@@ -165,12 +165,8 @@ impl ImportService {
             &decision,
         )?;
         let mut report = ImportEventsResponse::default();
-        let (lines, events) = drop_expired(
-            user.events,
-            law.policy.limits.get(LimitKind::EventsDays),
-            now,
-            &mut report,
-        );
+        let days = law.policy.limits.get(LimitKind::EventsDays);
+        let (lines, events) = drop_expired(user.events, days, now, &mut report);
         // An event without a time may be from before an erasure.
         let asked_at =
             if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
