@@ -6,20 +6,22 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_ledger::read_joining_key;
+use bailiwick_ledger::{ProvenBytes, read_joining_key};
 use bailiwick_net::TrustBundle;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::machine::CommandDecodeError;
-use bailiwick_raft::types::{Entry, GroupMember, LogVersion, Snapshot, TypeConfig, Vote};
+use bailiwick_raft::types::{
+    Entry, GroupMember, LogVersion, Snapshot, SnapshotMeta, TypeConfig, Vote,
+};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
-use super::log_order::{are_consecutive, fits_history, is_within_bound};
+use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
 use super::proofs::KEY_ROW_PREFIX;
 use super::sender::{KnownMember, check_sender};
 use super::{RefusalCounters, RefusalKind};
@@ -118,7 +120,11 @@ impl MessageGate {
         let (term, before) = (request.vote.leader_id.term, request.prev_log_id);
         let ids = request.entries.iter().map(|entry| entry.log_id);
         let is_in_order = are_consecutive(before, ids.clone())
-            && ids.chain(before).all(|id| fits_history(id, term, applied));
+            && can_share_a_log(ids.clone().next_back().or(before), request.leader_commit)
+            && ids
+                .chain(before)
+                .chain(request.leader_commit)
+                .all(|id| fits_history(id, term, applied));
         if !request.vote.committed || !is_in_order {
             return Err(refuse("no leader can have these entries"));
         }
@@ -135,15 +141,7 @@ impl MessageGate {
                 group.state_machine().check_membership(members).map_err(|why| why.to_string())
             }
             EntryPayload::Normal(command) if group.id().pinned_to().is_none() => {
-                let stops_replica = group.reader().log_version() >= LogVersion::SECOND;
-                match self.check_command(group.id(), command.as_bytes()) {
-                    // Every replica refuses these when it applies them. A leader of the first release logs them.
-                    Err(CommandFault::Unreadable(CommandDecodeError::Newer)) if !stops_replica => {
-                        Ok(())
-                    }
-                    Err(CommandFault::Unreadable(CommandDecodeError::Malformed)) | Ok(()) => Ok(()),
-                    Err(fault) => Err(fault.to_string()),
-                }
+                self.check_command(group.id(), command.as_bytes()).map_err(|why| why.to_string())
             }
             EntryPayload::Normal(_) | EntryPayload::Blank => Ok(()),
         }
@@ -211,6 +209,33 @@ impl MessageGate {
         checked.map_err(|why| {
             self.refusals.record(RefusalKind::Proposal, group, &from.node_id(), &why)
         })
+    }
+
+    /// Returns the signed part of a snapshot's header. A snapshot sets items and models, so it needs the same proof as
+    /// the commands that it stands for.
+    pub(crate) fn open_snapshot_header<'a>(
+        &self,
+        group: &RaftGroup,
+        from: &NodeId,
+        meta: &SnapshotMeta,
+        header: &'a [u8],
+    ) -> Result<&'a [u8], Failure> {
+        let has_proofs = LogVersion::of_membership(meta.last_membership.membership())
+            >= LogVersion::FOURTH
+            || !group
+                .reader()
+                .scan_prefix(KEY_ROW_PREFIX, None, 1)
+                .is_ok_and(|keys| keys.is_empty());
+        if group.id().pinned_to().is_some() || !has_proofs {
+            return Ok(header);
+        }
+        let refuse = |why: &dyn std::fmt::Display| {
+            self.refusals.record(RefusalKind::Snapshot, group.id(), from, why)
+        };
+        let proven = ProvenBytes::verify(group.id(), header).map_err(|why| refuse(&why))?;
+        self.check_key(from.domain.as_str(), &proven.key.0).map_err(|why| refuse(&why))?;
+        tracing::info!(group = %group.id(), %from, "receives a signed snapshot");
+        Ok(proven.command)
     }
 
     /// Checks a snapshot before it replaces the state. Blocks while it reads the file.

@@ -30,3 +30,8 @@ pub(super) fn are_consecutive(
         before.replace(id) < Some(id) && next_index == Some(id.index)
     })
 }
+
+/// Returns whether the entry with the higher term also has the higher index.
+pub(super) fn can_share_a_log(one: Option<LogId>, other: Option<LogId>) -> bool {
+    one.zip(other).is_none_or(|(one, other)| one.cmp(&other) == one.index.cmp(&other.index))
+}

@@ -222,8 +222,9 @@ impl PeerRpcHandler {
         entrance.check_vote(&vote)?;
         let meta = SnapshotMeta::decode(receive_frame(&mut rx).await?.ok_or_else(short)?)
             .map_err(codec_failure)?;
-        let header = SnapshotHeader::decode(receive_frame(&mut rx).await?.ok_or_else(short)?);
-        let header = header.map_err(|error| invalid_failure(&error))?;
+        let header = receive_frame(&mut rx).await?.ok_or_else(short)?;
+        let header = self.gate.open_snapshot_header(group, &entrance.from, &meta, &header)?;
+        let header = SnapshotHeader::decode(header).map_err(|error| invalid_failure(&error))?;
         let sha256 =
             header.sha256.try_into().map_err(|_| invalid_failure(&"the hash is not 32 bytes"))?;
         let mut receiver =

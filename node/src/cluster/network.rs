@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{AnySender, CallError, FrameReceiver, Mesh, RpcMethod, StreamError};
 use bailiwick_proto::peer::SnapshotHeader;
 use bailiwick_raft::adapter::message_target;
@@ -43,6 +44,7 @@ pub struct PeerNetworkFactory {
     group: GroupId,
     offload: BlockingExecutor,
     gate: Arc<MessageGate>,
+    signer: Arc<DomainSigner>,
 }
 
 impl PeerNetworkFactory {
@@ -53,8 +55,9 @@ impl PeerNetworkFactory {
         group: GroupId,
         offload: BlockingExecutor,
         gate: Arc<MessageGate>,
+        signer: Arc<DomainSigner>,
     ) -> Self {
-        Self { mesh, group, offload, gate }
+        Self { mesh, group, offload, gate, signer }
     }
 }
 
@@ -62,8 +65,16 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
     type Network = PeerNetworkClient;
 
     async fn new_client(&mut self, to: RaftId, node: &GroupMember) -> PeerNetworkClient {
-        let Self { mesh, group, offload, gate } = self.clone();
-        PeerNetworkClient { mesh, group, offload, gate, target_id: to, peer: node.node_id() }
+        let Self { mesh, group, offload, gate, signer } = self.clone();
+        PeerNetworkClient {
+            mesh,
+            group,
+            offload,
+            gate,
+            signer,
+            target_id: to,
+            peer: node.node_id(),
+        }
     }
 }
 
@@ -73,6 +84,7 @@ pub struct PeerNetworkClient {
     group: GroupId,
     offload: BlockingExecutor,
     gate: Arc<MessageGate>,
+    signer: Arc<DomainSigner>,
     /// The member that this client was made for. Another member may have taken its place under the same name.
     target_id: RaftId,
     peer: NodeId,
@@ -137,7 +149,8 @@ impl PeerNetworkClient {
         let file = &snapshot.snapshot;
         let header =
             SnapshotHeader { format: 1, length: file.length, sha256: file.sha256.to_vec() };
-        self.new_frame(header.encode_to_vec().into()).send(&mut tx).await?;
+        let header = self.signer.add_proof(&self.group, header.encode_to_vec(), "a snapshot");
+        self.new_frame(header.into()).send(&mut tx).await?;
         let mut reader = file.reader();
         loop {
             let (chunk, rest) = self.offload.call(move || read_chunk(reader)).await??;

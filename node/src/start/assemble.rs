@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_net::Mesh;
 use bailiwick_net::token::TokenVerifier;
 use bailiwick_raft::store::blocking::BlockingExecutor;
@@ -193,11 +192,10 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         groups: &RaftGroups,
         exchange: &Arc<BlobTransfer>,
-        signer: Arc<DomainSigner>,
     ) -> Result<IndexSync, StartError> {
         let folder = BlobStore::open(&self.config.data_dir.join("generations"), "index")?;
         Ok(IndexSync {
-            signer,
+            signer: Arc::clone(&self.signer),
             blob_transfer: Arc::clone(exchange),
             groups: groups.clone(),
             catalog: Arc::clone(&derived.catalog),
@@ -254,16 +252,14 @@ impl StartContext<'_> {
         let unknown = || StartError::UnknownDomain(domain.to_string());
         let group = groups.get(&GroupId::Control).cloned().ok_or_else(unknown)?;
         let context = Arc::new(self.build_context(&derived, Arc::clone(&group), verifier)?);
-        let key = SigningKey::from_seed(keys.receipt_seed.expose_secret());
-        let signer = Arc::new(DomainSigner::new(domain.clone(), key));
-        let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&signer) });
+        let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&self.signer) });
         let buffer_dir = self.config.data_dir.join("buffer");
         let offload = self.environment.offload;
         let event_buffer =
             Arc::new(EventBuffer::open(&buffer_dir, BufferBounds::default(), offload)?);
         let shards = build_user_shards(&derived.users, groups, &self.environment.entropy);
         let blobs = self.build_blob_transfer(&derived);
-        let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs, signer)?);
+        let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs)?);
         let (policy, client) = (&context.policy, Arc::clone(&control_client));
         let learning =
             Arc::new(self.build_learning(&derived, groups, &blobs, &shards, policy, client)?);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
+use bailiwick_ledger::DomainSigner;
 use bailiwick_net::token::TokenVerifier;
 use bailiwick_net::{Mesh, ProcessIdentity, TaskSupervisor, TrustBundle, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
@@ -82,6 +83,7 @@ pub(super) struct StartContext<'a> {
     pub(super) identity: &'a ProcessIdentity,
     pub(super) bundle: &'a TrustBundle,
     pub(super) mesh: Arc<Mesh>,
+    pub(super) signer: Arc<DomainSigner>,
     pub(super) tasks: &'a TaskSupervisor,
     pub(super) addresses: AdvertisedAddresses,
     pub(super) environment: &'a Environment,
@@ -304,6 +306,7 @@ impl StartContext<'_> {
                 id.clone(),
                 self.environment.offload,
                 Arc::clone(&derived.gate),
+                Arc::clone(&self.signer),
             );
             let raft_id = disk.dir.raft_id();
             let config = config::build_raft_config(&id, self.config.snapshot_every)

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_net::grpc::{AcceptLimits, accept_connections};
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::tls::{ALPN_GRPC, PeerVerifier};
@@ -101,11 +102,13 @@ impl NodeCore {
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
+        let key = SigningKey::from_seed(domain_keys.receipt_seed.expose_secret());
         let opening = groups::StartContext {
             config,
             identity: &identity,
             bundle,
             mesh,
+            signer: Arc::new(DomainSigner::new(identity.domain.clone(), key)),
             tasks: &tasks,
             addresses,
             environment: &environment,

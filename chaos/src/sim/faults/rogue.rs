@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
+use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_node::authority::{MessageGate, RefusalKind};
 use bailiwick_node::catalog::ItemCatalog;
 use bailiwick_node::cluster::{PeerNetworkFactory, RaftGroup};
@@ -102,6 +103,7 @@ impl RogueAttack<'_> {
                 .await?;
         }
         self.append_as_leader(&GroupId::Control, EntryPayload::Blank, 7).await?;
+        self.send_catalog_without_key().await?;
         let encode = |row| Bytes::from(ControlRow { format: 1, row: Some(row) }.encode_to_vec());
         self.send_snapshot(|rows| {
             drop(rows.insert("pEU-DE".into(), encode(Row::Pack(takeover_pack()))))
@@ -155,6 +157,16 @@ impl RogueAttack<'_> {
 
     /// Connects to the victim as the Raft of `sender` would.
     async fn connect(&self, sender: &str, group: &GroupId) -> Result<RaftClient, SimError> {
+        let signer = Arc::clone(&find_parts(self.cluster, sender)?.control_client.signer);
+        self.connect_with_key(sender, group, signer).await
+    }
+
+    async fn connect_with_key(
+        &self,
+        sender: &str,
+        group: &GroupId,
+        signer: Arc<DomainSigner>,
+    ) -> Result<RaftClient, SimError> {
         let (parts, bundle) =
             (find_parts(self.cluster, sender)?, &self.cluster.find_node(sender)?.setup().bundle);
         let gate = MessageGate::new(
@@ -168,6 +180,7 @@ impl RogueAttack<'_> {
             group.clone(),
             BlockingExecutor::Inline,
             Arc::new(gate),
+            signer,
         );
         let member =
             GroupMember::new(self.victim.context.identity.to_node_location(), LogVersion::NEWEST);
@@ -241,6 +254,27 @@ impl RogueAttack<'_> {
         let mut client = self.connect(ROGUE, group).await?;
         self.expect_refusal(RefusalKind::Entries, client.append_entries(request, call_option()))
             .await
+    }
+
+    /// Sends an empty catalog, as a leader would that has a certificate and lacks its domain's key.
+    async fn send_catalog_without_key(&self) -> Result<(), SimError> {
+        let leading = self.cluster.find_group(ROGUE, &GroupId::Catalog(0))?;
+        let snapshot = leading
+            .state_machine()
+            .forge_snapshot(BTreeMap::clear)
+            .map_err(SimError::from_error)?;
+        let signer = DomainSigner::new(
+            "us".parse().map_err(SimError::from_error)?,
+            SigningKey::from_seed(&[9; 32]),
+        );
+        let mut client = self.connect_with_key(ROGUE, leading.id(), Arc::new(signer)).await?;
+        let sent = client.full_snapshot(
+            present_vote(&leading),
+            snapshot,
+            std::future::pending(),
+            call_option(),
+        );
+        self.expect_refusal(RefusalKind::Snapshot, sent).await
     }
 
     async fn send_snapshot(
