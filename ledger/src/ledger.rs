@@ -144,7 +144,6 @@ impl Ledger {
         match content? {
             Content::Join(key) => {
                 self.domain_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
-                self.evict_squatters(domain);
             }
             Content::Settings(settings) => {
                 self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
@@ -270,7 +269,7 @@ impl Ledger {
         self.packs.in_force().with_suspensions(&self.suspensions_except(None))
     }
 
-    fn suspensions_except(&self, lifted: Option<&String>) -> Vec<Suspension> {
+    pub(crate) fn suspensions_except(&self, lifted: Option<&String>) -> Vec<Suspension> {
         let others = self.suspensions.iter().filter(|(id, _)| Some(*id) != lifted);
         let holding = others.filter(|(_, record)| record.phase != SuspensionPhase::Lifted);
         holding.map(|(_, record)| record.rule.clone()).collect()

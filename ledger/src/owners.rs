@@ -1,7 +1,8 @@
 //! The owners of places, and the packs that nodes take from their `policies_dir`.
 //!
-//! A place belongs to the domain where its first pack lets its people live. Else it belongs to the domain that claimed
-//! it, else to the domain of its name: `EU` to `eu`. A place includes its parts and all its spellings.
+//! A place belongs to the domain of its name: `EU` to `eu`. So no domain gains it by starting earlier. Else it belongs to
+//! the domain where its first pack lets its people live, else to the one that claimed it. A place includes its parts and
+//! all its spellings.
 
 use std::sync::Arc;
 
@@ -17,9 +18,11 @@ fn list_codes(file: &PackFile) -> impl Iterator<Item = &Jurisdiction> {
     std::iter::once(file.pack()).chain(file.codes())
 }
 
-/// Returns the domain that is named like the place's country or union.
-fn namesake_domain(place: &Jurisdiction) -> Option<DomainId> {
-    place.to_canonical().prefixes().last()?.to_ascii_lowercase().parse().ok()
+/// Returns the domain that is named like a country or a union: `de` for `EU-DE`, but none for `US-DE`.
+fn namesake_domain(canonical: &str) -> Option<DomainId> {
+    let last: Jurisdiction = canonical.rsplit('-').next()?.parse().ok()?;
+    let domain = last.as_str().to_ascii_lowercase().parse().ok();
+    domain.filter(|_| last.to_canonical().as_str() == canonical)
 }
 
 impl Ledger {
@@ -32,8 +35,9 @@ impl Ledger {
     pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {
         let canonical = place.to_canonical();
         let mut codes = place.prefixes().chain(canonical.prefixes());
-        let stated = codes.find_map(|code| self.find_stated_owner(code));
-        stated.cloned().or_else(|| namesake_domain(place).filter(|domain| self.is_member(domain)))
+        let namesake =
+            canonical.prefixes().filter_map(namesake_domain).find(|domain| self.is_member(domain));
+        namesake.or_else(|| codes.find_map(|code| self.find_stated_owner(code)).cloned())
     }
 
     fn find_stated_owner(&self, code: &str) -> Option<&DomainId> {
@@ -49,7 +53,19 @@ impl Ledger {
         signer: &DomainId,
         place: &Jurisdiction,
     ) -> Result<(), LedgerRefusal> {
-        self.find_owner(place).map_or(Ok(()), |owner| require_own(signer, &owner, place.as_str()))
+        if let Some(owner) = self.find_owner(place) {
+            return require_own(signer, &owner, place.as_str());
+        }
+        // The law of a place that nobody owns also holds in its parts and heirs, which somebody may own.
+        let is_heir = |file: &&PackFile| {
+            self.packs.list_ancestors(file).any(|ancestor| ancestor.pack() == place)
+        };
+        let heirs =
+            self.packs.iter().map(|stored| &*stored.file).filter(is_heir).flat_map(list_codes);
+        let mut below = heirs.chain(self.claims.keys().filter(|part| part.is_within(place)));
+        below.try_for_each(|part| {
+            self.find_owner(part).map_or(Ok(()), |owner| require_own(signer, &owner, part.as_str()))
+        })
     }
 
     pub(crate) fn check_owner(
@@ -84,7 +100,7 @@ impl Ledger {
         require(stored.is_none_or(|s| s.file.hash() != file.hash()), LedgerRefusal::AlreadyStated)?;
         self.check_pack_scope(signer, &file)?;
         require(!self.staff.contains_key(signer), LedgerRefusal::HasStaff(signer.clone()))?;
-        next.check_version(&file)?;
+        next.check_version(signer, &file)?;
         next.insert(self.file_to_stored(signer, file));
         self.packs.check_successor(&next)
     }
@@ -105,27 +121,11 @@ impl Ledger {
         if self.find_owner(place).as_ref() == Some(signer) {
             let is_part = |code: &Jurisdiction| code.is_within(place);
             packs.remove_where(|stored| {
-                is_foreign_file(stored, signer)
+                stored.is_foreign_file(signer)
                     && list_codes(&stored.file).any(is_part)
                     && self.find_owner(stored.file.pack()).as_ref() == Some(signer)
             });
         }
         packs
     }
-
-    /// Removes the files by which a domain that started earlier took the places of `domain`.
-    pub(crate) fn evict_squatters(&mut self, domain: &DomainId) {
-        let before = self.packs.clone();
-        let is_namesake = |place: &Jurisdiction| namesake_domain(place).as_ref() == Some(domain);
-        self.claims.retain(|place, _| !is_namesake(place));
-        self.packs.remove_where(|stored| {
-            is_foreign_file(stored, domain)
-                && list_codes(&stored.file).any(is_namesake)
-                && before.home_domain(&stored.file) != Some(domain)
-        });
-    }
-}
-
-fn is_foreign_file(stored: &StoredPack, domain: &DomainId) -> bool {
-    matches!(&stored.origin, PackOrigin::File(supplier) if supplier != domain)
 }

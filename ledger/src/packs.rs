@@ -43,6 +43,10 @@ pub(crate) struct StoredPack {
 }
 
 impl StoredPack {
+    pub(crate) fn is_foreign_file(&self, domain: &DomainId) -> bool {
+        matches!(&self.origin, PackOrigin::File(supplier) if supplier != domain)
+    }
+
     pub(crate) fn is_current(&self) -> bool {
         matches!(self.phase, PackPhase::Arriving | PackPhase::Settled)
     }
@@ -93,11 +97,19 @@ impl PackArchive {
 
     /// Returns the domain where the people of a pack live.
     pub(crate) fn home_domain<'a>(&'a self, file: &'a PackFile) -> Option<&'a DomainId> {
+        self.list_ancestors(file).find_map(PackFile::domain)
+    }
+
+    /// Iterates over a pack and the newest versions of its ancestors.
+    pub(crate) fn list_ancestors<'a>(
+        &'a self,
+        file: &'a PackFile,
+    ) -> impl Iterator<Item = &'a PackFile> {
         let parent = |file: &&'a PackFile| {
             let newest = self.versions_of(file.parent()?).max_by_key(|stored| stored.is_current());
             newest.map(|stored| &*stored.file)
         };
-        std::iter::successors(Some(file), parent).take(ANCESTORS_MAX).find_map(PackFile::domain)
+        std::iter::successors(Some(file), parent).take(ANCESTORS_MAX)
     }
 
     pub(crate) fn current_sources(&self) -> impl Iterator<Item = (u32, &str)> {
@@ -155,9 +167,18 @@ impl PackArchive {
         PackSet::for_rollout(&old.set, &self.newest().set)
     }
 
-    /// Refuses a version whose number is not above all before it, withdrawn ones too.
-    pub(crate) fn check_version(&self, file: &PackFile) -> Result<(), LedgerRefusal> {
-        let highest = self.versions_of(file.pack()).next_back().map(|stored| stored.file.version());
+    /// Refuses a version whose number is not above all before it, withdrawn ones too. Only a withdrawn file of another
+    /// domain does not count: it could have used up all numbers.
+    pub(crate) fn check_version(
+        &self,
+        signer: &DomainId,
+        file: &PackFile,
+    ) -> Result<(), LedgerRefusal> {
+        let counts = |stored: &&StoredPack| {
+            stored.phase != PackPhase::Withdrawn || !stored.is_foreign_file(signer)
+        };
+        let highest =
+            self.versions_of(file.pack()).rfind(counts).map(|stored| stored.file.version());
         match highest.filter(|highest| *highest >= file.version()) {
             Some(highest) => {
                 Err(LedgerRefusal::OlderVersion { pack: file.pack().clone(), highest })

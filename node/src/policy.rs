@@ -12,9 +12,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{PeerStatuses, RaftGroup};
 use crate::control::ControlState;
+use crate::environment::Clock;
 
 /// The most pairs of home and location whose resolved law is cached.
 const PAIRS_MAX: usize = 4096;
+/// The ledger of a peer that was stopped no longer counts after this time.
+const HELLO_AGE_MS_MAX: i64 = 120_000;
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves the law for a home and a location. It caches the result until the packs or the day change.
@@ -50,11 +53,18 @@ impl PolicyResolver {
 
     /// Ends the lease while this node's ledger is not that of its domain. A leader can't forge statements, but it could
     /// show each node other ones, and confirm them all. Runs until it is cancelled.
-    pub async fn compare_ledgers(self: Arc<Self>, domain: DomainId, peers: Arc<PeerStatuses>) {
+    pub async fn compare_ledgers(
+        self: Arc<Self>,
+        domain: DomainId,
+        peers: Arc<PeerStatuses>,
+        clock: Clock,
+    ) {
         let mut agreed_at = Instant::now();
         loop {
             let (own, hellos) = (Arc::clone(&self.control.view().ledger), peers.latest_hellos());
-            let domestic = hellos.iter().filter(|(peer, _)| peer.domain == domain);
+            let since = clock().plus_ms(-HELLO_AGE_MS_MAX);
+            let domestic =
+                hellos.iter().filter(|(peer, (_, _, at))| peer.domain == domain && *at > since);
             let heads =
                 domestic.filter_map(|(peer, (_, hello, _))| Some((peer, hello.ledger.as_ref()?)));
             let differing =

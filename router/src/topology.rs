@@ -196,6 +196,9 @@ impl ClusterViewCell {
         // A domain without nodes has no others to ask.
         let is_authority = *domain == self.local_domain
             || old.nodes.iter().all(|node| *node.domain() != self.local_domain);
+        if !is_authority && old.own_packs.is_none() {
+            return false;
+        }
         let lease = Duration::from_millis(topology.lease_ms).min(LEASE_MAX);
         let mut view = ClusterView {
             version: topology.version,
@@ -213,7 +216,7 @@ impl ClusterViewCell {
             if let Some(own) = old.own_packs.as_ref().filter(|_| !is_authority) {
                 view.packs = PackSet::for_rollout(own, &packs);
             } else {
-                view.own_packs = is_authority.then(|| packs.clone());
+                view.own_packs = Some(packs.clone());
                 (view.packs, view.loaded_packs) = (packs, loaded_packs.into());
                 view.public_drafts = topology.public_drafts.into();
                 view.suspensions = topology.suspensions.into();
@@ -414,6 +417,7 @@ mod tests {
                 .clone()
                 .map(String::from)
         };
+        assert_eq!(home_after("us", 1), None);
         assert_eq!(home_after("eu", 1).as_deref(), Some("eu"));
         assert_eq!(home_after("us", 2), None);
         assert_eq!(home_after("eu", 2).as_deref(), Some("eu"));

@@ -223,16 +223,24 @@ impl Ledger {
         }
         let next = self.packs_after(change);
         self.packs.check_successor(&next)?;
-        Ok(match compare_sets(&self.packs.newest().set, &next.newest().set, origin.day) {
-            StrictnessChange::Same | StrictnessChange::Tightening => StatementVerdict::Tightening,
-            _ => StatementVerdict::Accepted,
-        })
+        // A suspension could hide a loosening, and a new parent could lead a place out of a suspension.
+        let suspensions = self.suspensions_except(None);
+        let is_nowhere_laxer =
+            std::iter::once(&[][..]).chain(suspensions.chunks(1)).all(|holding| {
+                let [old, new] =
+                    [&self.packs, &next].map(|packs| packs.newest().set.with_suspensions(holding));
+                matches!(
+                    compare_sets(&old, &new, origin.day),
+                    StrictnessChange::Same | StrictnessChange::Tightening
+                )
+            });
+        Ok(if is_nowhere_laxer { StatementVerdict::Tightening } else { StatementVerdict::Accepted })
     }
 
     fn check_new_version(&self, domain: &DomainId, file: &PackFile, today: Date) -> CheckResult {
         self.check_owner(domain, file.pack())?;
         self.check_pack_scope(domain, file)?;
-        self.packs.check_version(file)?;
+        self.packs.check_version(domain, file)?;
         let since = self.packs.find_in_force(file.pack(), today).map(PackFile::effective_from);
         match since.filter(|since| *since > file.effective_from()) {
             Some(since) => Err(LedgerRefusal::Conflict(format!(

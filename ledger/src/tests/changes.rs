@@ -212,3 +212,16 @@ fn the_entries_alone_give_the_same_state() {
         [&cluster.ledger, &restarted].map(|l| (l.head(), l.report_status(&eu(), cluster.now)));
     assert_eq!(before, after);
 }
+
+#[test]
+fn a_place_that_leaves_a_suspended_parent_is_loosened() {
+    let mut cluster = TestCluster::empty();
+    let child = "schema = 2\npack = 'NO'\nversion = 1\ntitle = 'Norway'\ninherits = 'EU'\neffective_from = 2026-05-01";
+    cluster.join("eu", &[&lax_pack("pack = 'EU'\ndomain = 'eu'"), child]);
+    cluster.appoint_staff();
+    let id = cluster.draft_pack(&lax_pack("pack = 'NO'\ndomain = 'eu'")).unwrap();
+    cluster.take_steps(&id, "ada submit, ben approve").unwrap();
+    cluster.act("cleo", suspension(Some("EU"))).unwrap();
+    assert_refused(cluster.take_steps(&id, "ada activate"), "the law has changed");
+    assert_eq!(cluster.answer_in("NO"), "contextual@eu");
+}

@@ -149,3 +149,25 @@ fn an_owners_file_is_read_as_windows_saves_it_and_names_its_faults() {
     assert_refused(OwnersFile::parse(&text.replace("'keys'", "'author'")), "give one key the role");
     assert_refused(OwnersFile::parse(&text.replace(&key, "AAAA")), "line 3");
 }
+
+#[test]
+fn a_parent_that_nobody_owns_does_not_reach_into_a_claimed_child() {
+    let mut cluster = TestCluster::new();
+    cluster.supply("us", &lax_pack("pack = 'CA'\ndomain = 'ca'").replace("99", "1")).unwrap();
+    cluster.supply("us", &lax_pack("pack = 'GL'\ninherits = 'CA'")).unwrap();
+    let id = cluster.draft(DraftChange::Claim { place: "GL".parse().unwrap() }, None).unwrap();
+    cluster.loosen(&id);
+    assert_refused(
+        cluster.supply("us", &lax_pack("pack = 'CA'\ndomain = 'us'")),
+        "GL belongs to domain eu",
+    );
+}
+
+#[test]
+fn a_domain_owns_the_country_of_its_name_and_no_state() {
+    let mut cluster = TestCluster::new();
+    cluster.join("de", &[]);
+    let owner = |place: &str| cluster.ledger.find_owner(&place.parse().unwrap()).map(String::from);
+    assert_eq!(["DE-BY", "FR", "US-DE"].map(|place| owner(place).unwrap()), ["de", "eu", "us"]);
+    assert_eq!(cluster.answer_in("DE"), "profile_std@eu", "joining alone moves nobody");
+}

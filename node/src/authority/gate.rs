@@ -93,6 +93,9 @@ impl MessageGate {
         }
         let (raft_id, metrics) = (vote.leader_id.voted_for, group.raft().metrics());
         let registered = self.control.view().ledger.find_holder(raft_id).cloned();
+        // No registration abroad has a say in a group that is pinned here.
+        let registered = registered
+            .filter(|node| group.id().pinned_to().is_none_or(|home| *home == node.domain));
         let known = {
             let metrics = metrics.borrow_watched();
             let members = metrics.membership_config.membership();

@@ -14,14 +14,14 @@ use bailiwick_proto::store::{
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
-    CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
+    CommandDecodeError, CommandPosition, KeyValue, StateChange, StateMachine, StateView,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::state::ControlState;
 use super::unsigned::{self, WrittenRow};
-use super::{learning, privacy};
+use super::{SnapshotAudit, learning, privacy};
 use crate::authority::{RefusalCounters, RefusalKind, open_proven_command};
 
 /// The version of the control group's commands and rows.
@@ -236,6 +236,23 @@ impl StateMachine for ControlMachine {
         let outcome =
             refusal.map(|why| ControlOutcome { kind: why.kind.to_string(), refused: why.message });
         outcome.unwrap_or_default().encode_to_vec()
+    }
+
+    /// The gate has audited the snapshot, but a leader could have committed a statement since.
+    fn check_snapshot(
+        &self,
+        rows: &mut dyn Iterator<Item = Result<KeyValue, StoreError>>,
+    ) -> Result<(), StoreError> {
+        let ledger = self.lock_ledger();
+        if ledger.position() == 0 || is_planted(Mutant::BelieveSnapshot) {
+            return Ok(());
+        }
+        let damaged = |why| StoreError::Damaged { what: "a snapshot of control".into(), why };
+        let mut audit = SnapshotAudit::new(&ledger);
+        for row in rows {
+            audit.add_row(&row?).map_err(damaged)?;
+        }
+        audit.finish().map_err(damaged)
     }
 
     fn on_applied(&self, change: StateChange<'_>, applied: u64) -> Result<(), StoreError> {

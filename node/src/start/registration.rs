@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::PackFile;
 use bailiwick_ledger::{DomainRecord, LedgerRefusal, NodeRecord, OWNERS_FILE, OwnersFile};
@@ -139,15 +138,7 @@ impl NodeRegistrar {
         self.catch_up().await;
         self.name_cluster().await;
         self.state_packs().await;
-        // The keys come last, because files no longer count after them.
-        if let Some(first) = self.plan.first_staff.clone()
-            && let Err(failure) = self.state_if_new(Content::FirstStaff(first)).await
-        {
-            return Err(Failure::new(
-                ErrorKind::Invalid,
-                format!("{OWNERS_FILE}: {}", failure.message),
-            ));
-        }
+        self.state_first_keys().await;
         self.cluster.has_stated_packs.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -239,6 +230,28 @@ impl NodeRegistrar {
                 return refused.iter().for_each(|(file, failure)| warn_of_pack(file, failure));
             }
             files = refused.into_iter().map(|(file, _)| file).collect();
+        }
+    }
+
+    /// States the first policy keys. Files no longer count after them, so a node without files leaves this to others.
+    async fn state_first_keys(&self) {
+        let (ledger, domain) =
+            (Arc::clone(&self.parts.control.view().ledger), self.parts.context.domain());
+        let Some(first) = self.plan.first_staff.clone().filter(|_| !ledger.has_staff(domain))
+        else {
+            return;
+        };
+        if self.plan.policies_dir.is_none() {
+            return tracing::warn!("the keys of {OWNERS_FILE} wait for a node with a policies_dir");
+        }
+        let without_claims = FirstStaff { places: Vec::new(), ..first.clone() };
+        for first in [first, without_claims] {
+            match self.state_if_new(Content::FirstStaff(first)).await {
+                Ok(()) => return,
+                Err(failure) => {
+                    tracing::error!(%failure, "the places of {OWNERS_FILE} are not claimed")
+                }
+            }
         }
     }
 

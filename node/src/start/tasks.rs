@@ -73,7 +73,11 @@ impl NodeCore {
         let (policy, domain) = (Arc::clone(&parts.context.policy), parts.context.domain().clone());
         tasks.spawn_cancellable(
             "ledger",
-            policy.compare_ledgers(domain, Arc::clone(&parts.peer_statuses)),
+            policy.compare_ledgers(
+                domain,
+                Arc::clone(&parts.peer_statuses),
+                Arc::clone(&parts.context.clock),
+            ),
         );
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));

@@ -317,6 +317,7 @@ impl GroupStateMachineInner {
 
     fn install_snapshot(&self, meta: &SnapshotMeta, file: SnapshotFile) -> Result<(), StoreError> {
         let (state, rows) = self.open_received(meta, &file)?;
+        self.parts.machine.check_snapshot(&mut file.read_contents()?.2)?;
         // The file is durable before the state changes. If the process is killed in between, the next start installs
         // it again.
         self.snapshots.make_current(file)?;

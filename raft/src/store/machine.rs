@@ -59,6 +59,17 @@ pub trait StateMachine: Send + Sync + 'static {
     /// rollback inside a command. A replica that can't do what the others do calls [`StateView::halt`].
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8>;
 
+    /// Looks at a snapshot right before it replaces the state. No command is applied in between.
+    ///
+    /// # Errors
+    /// [`StoreError`] to keep the state. It ends the node.
+    fn check_snapshot(
+        &self,
+        _rows: &mut dyn Iterator<Item = Result<KeyValue, StoreError>>,
+    ) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Updates the data derived in memory. The rows have been written by then. Callers that wait for `applied` wake
     /// up only after this returns.
     ///
