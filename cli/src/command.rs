@@ -32,7 +32,7 @@ enum CliCommand {
     Node(serve::ServeArgs),
     /// Run one router.
     Router(serve::ServeArgs),
-    /// Check, explain and compare policy packs, and decide tables of cases.
+    /// Check, explain and compare policy packs, and change the law of a cluster.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
     /// Create CAs, keys and certificates.

@@ -7,6 +7,7 @@ pub mod command;
 pub mod data;
 pub mod dev;
 pub mod eval;
+mod https;
 mod import;
 pub mod learn;
 pub mod pki;

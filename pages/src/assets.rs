@@ -25,9 +25,12 @@ pub(crate) const STYLE: Asset = embed!("style.css", "text/css");
 pub(crate) const LOGO: Asset = embed!("logo.svg", "image/svg+xml");
 pub(crate) const SHOP_SCRIPT: Asset = embed!("shop.js", "text/javascript");
 pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascript");
+pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
+const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 
 /// All files that pages load.
-pub const ASSETS: [Asset; 4] = [STYLE, LOGO, SHOP_SCRIPT, REFERENCE_SCRIPT];
+pub const ASSETS: [Asset; 6] =
+    [STYLE, LOGO, SHOP_SCRIPT, REFERENCE_SCRIPT, CONSOLE_SCRIPT, SIGNING_SCRIPT];
 
 /// The headers that keep a page to its own origin, and out of other sites' frames.
 pub const SECURITY_HEADERS: [(&str, &str); 3] = [

@@ -11,12 +11,32 @@ pub enum SiteKind {
     Production,
     /// `bailiwick dev`, which also has the shop.
     Development,
+    /// The admin port, for a person who is logged in.
+    Console,
+    /// The admin port, for anybody.
+    Entrance,
+    /// The public page of the law.
+    PublicLaw,
 }
 
 impl SiteKind {
-    fn links(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let shop = (self == Self::Development).then_some(("/", "Shop"));
-        shop.into_iter().chain([("/docs", "API reference")])
+    fn links(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Production => &[("/docs", "API reference")],
+            Self::Development => {
+                &[("/", "Shop"), ("/staff", "Console"), ("/docs", "API reference")]
+            }
+            Self::Console => &[
+                ("/console", "Places"),
+                ("/console/drafts", "Drafts"),
+                ("/console/try", "Try it"),
+                ("/console/suspensions", "Suspensions"),
+                ("/console/keys", "Keys"),
+                ("/console/log", "Log"),
+            ],
+            Self::Entrance => &[("/console", "Console")],
+            Self::PublicLaw => &[("/law", "The law in force")],
+        }
     }
 }
 
@@ -31,6 +51,11 @@ pub(crate) struct PageFrame<'a> {
 
 impl PageFrame<'_> {
     pub(crate) fn render_around(&self, content: &Markup) -> String {
+        self.render_in_section(self.title, content)
+    }
+
+    /// Renders a page that lies below the link with the label `section`.
+    pub(crate) fn render_in_section(&self, section: &str, content: &Markup) -> String {
         let page = html! {
             (DOCTYPE)
             html lang="en" {
@@ -48,7 +73,7 @@ impl PageFrame<'_> {
                         span.brand { img src=(LOGO.path) alt="" width="26" height="26"; "Bailiwick" }
                         nav aria-label="Pages" {
                             @for (path, label) in self.site.links() {
-                                a href=(path) aria-current=[(label == self.title).then_some("page")] { (label) }
+                                a href=(path) aria-current=[(*label == section).then_some("page")] { (label) }
                             }
                         }
                     }

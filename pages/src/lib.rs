@@ -4,6 +4,7 @@
 //! style. So [`SECURITY_HEADERS`] can forbid all of that.
 
 mod assets;
+pub mod console;
 mod icon;
 mod layout;
 pub mod reference;

@@ -18,6 +18,7 @@ use tokio::net::TcpListener;
 use tonic::transport::Channel;
 
 use crate::config::{NodeAddress, RawTls, RouterConfig, RoutingConfig};
+use crate::console::ConsoleConfig;
 use crate::topology::NodeConnector;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -95,6 +96,8 @@ pub struct RouterResources {
     pub public: TcpListener,
     /// The admin port.
     pub admin: TcpListener,
+    /// The console on the admin port.
+    pub console: Option<ConsoleConfig>,
 }
 
 impl RouterResources {
@@ -122,6 +125,7 @@ impl RouterResources {
             tls,
             public,
             admin,
+            console: config.console,
         })
     }
 }

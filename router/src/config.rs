@@ -12,6 +12,7 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::token::{RawTokens, TokenSettings};
 
+use crate::console::ConsoleConfig;
 use crate::network::IpNetwork;
 
 mod raw;
@@ -77,6 +78,8 @@ pub struct RouterConfig {
     pub tokens: TokenSettings,
     /// The routing configuration.
     pub routing: RoutingConfig,
+    /// The console for staff.
+    pub console: Option<ConsoleConfig>,
 }
 
 /// The configuration of a router, except its sockets and keys.
@@ -255,6 +258,8 @@ impl TryFrom<RawConfig> for RouterConfig {
             validator.validate_file("tls.certificate", &tls.certificate);
             validator.validate_file("tls.key", &tls.key);
         }
+        let console = raw.console.as_ref().map(ConsoleConfig::try_from);
+        let console = console.and_then(|read| read.map_err(|fault| validator.0.push(fault)).ok());
         match (listen, admin_listen, location) {
             (Some(listen), Some(admin_listen), Some(location)) if validator.0.is_empty() => {
                 Ok(Self {
@@ -264,6 +269,7 @@ impl TryFrom<RawConfig> for RouterConfig {
                     trust: raw.trust,
                     tls: raw.tls,
                     tokens,
+                    console,
                     routing: RoutingConfig { location, seeds, edge_urls, trusted_proxies, limits },
                 })
             }

@@ -22,6 +22,7 @@ mod admitted_request;
 mod bootstrap;
 mod client_address;
 pub mod config;
+mod console;
 mod embedded;
 pub mod endpoints;
 mod fairness;
@@ -50,6 +51,7 @@ mod upstream;
 
 pub use bootstrap::{MutualTlsConnector, RouterResources, StartError};
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
+pub use console::{ConsoleConfig, RawConsole};
 pub use embedded::{EmbeddedRouter, RouterParts};
 pub use endpoints::Operation;
 pub use law::LawOperation;
@@ -93,8 +95,16 @@ impl Router {
         shop: Option<axum::Router>,
         tasks: &TaskSupervisor,
     ) -> Result<Self, StartError> {
-        let RouterResources { local_domain, routing, tokens, connector, tls, public, admin } =
-            parts;
+        let RouterResources {
+            local_domain,
+            routing,
+            tokens,
+            connector,
+            tls,
+            public,
+            admin,
+            console,
+        } = parts;
         let limits = routing.limits;
         let clock = Arc::new(system_clock);
         let tasks = tasks.child("router");
@@ -140,8 +150,10 @@ impl Router {
             refused_connections: Counter::default(),
             ..public_config.clone()
         };
-        let admin_routes = PortRoutes { http: http_api::build_admin_routes(&state), grpc: None };
-        let admin = serve::serve_port(admin, admin_routes, admin_config, &tasks)?;
+        let console = console.map(|config| console::build_routes(config, &state));
+        let http = http_api::build_admin_routes(&state).merge(console.unwrap_or_default());
+        let admin =
+            serve::serve_port(admin, PortRoutes { http, grpc: None }, admin_config, &tasks)?;
         lease::start_background_tasks(&state, &tasks);
         let public = serve::serve_port(public, public_routes, public_config, &tasks)?;
         Ok(Self { state, public, admin, tasks })

@@ -56,10 +56,8 @@ pub(crate) struct ClusterView {
     pub(crate) packs: PackSet,
     pub(crate) loaded_packs: Arc<[LoadedPack]>,
     /// The drafts of this domain that are open for comment.
-    #[allow(dead_code, reason = "for the console")]
     pub(crate) public_drafts: Arc<[v1::PolicyDraft]>,
     /// The suspensions that hold. Nodes heed them; `packs` is an upper bound without them.
-    #[allow(dead_code, reason = "for the console")]
     pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
     /// The packs as the nodes of this domain last told them.
     own_packs: Option<PackSet>,

@@ -30,12 +30,13 @@ export async function openPage(test, browser, url, options = {}) {
   return page;
 }
 
-/** Checks a page with axe-core: light and dark, narrow and wide. */
-export async function auditPage(page, name) {
+/** Checks a page with axe-core: light and dark, narrow and wide. `isQuick` takes only narrow dark and wide light. */
+export async function auditPage(page, name, isQuick = false) {
   await page.evaluate(axe.source);
   await page.evaluate(() => Promise.all(document.getAnimations().map((animation) => animation.finished)));
   for (const [screen, size] of Object.entries(SCREENS)) {
     for (const colorScheme of ["light", "dark"]) {
+      if (isQuick && !process.env.SCREENSHOTS && (screen === "narrow") !== (colorScheme === "dark")) continue;
       const label = `${name}-${screen}-${colorScheme}`;
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });

@@ -37,5 +37,5 @@ export async function startCluster(cwd, ...flags) {
     await closed;
     return output;
   };
-  return { shop, edge: output.match(/EU-DE +(\S+) +admin/)[1], pid: child.pid, stop };
+  return { shop, edge: output.match(/EU-DE +(\S+) +admin/)[1], output, pid: child.pid, stop };
 }

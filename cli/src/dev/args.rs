@@ -25,6 +25,15 @@ pub struct DevArgs {
 pub enum DevCommand {
     /// Print a token for a user of your choice, alone on the last line.
     Token(TokenArgs),
+    /// Print a link that opens the console for staff once.
+    Console {
+        /// One of the made-up staff.
+        #[arg(long = "as", value_name = "PERSON", default_value = "ada")]
+        person: super::StaffMember,
+        /// Folder of the cluster's state.
+        #[arg(long, default_value = ".bailiwick")]
+        dir: PathBuf,
+    },
 }
 
 /// The options of a development cluster.
@@ -64,6 +73,9 @@ pub struct RunArgs {
     /// The audience of that provider's tokens. The default is bailiwick.
     #[arg(long, requires = "issuer")]
     pub audience: Option<String>,
+    /// Seconds that a loosening of the law waits, instead of 24 hours. It is set once for a cluster.
+    #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
+    pub policy_wait: Option<u32>,
 }
 
 /// The arguments of `bailiwick dev token`.

@@ -19,12 +19,16 @@ pub(super) fn print_banner(
     layout: &StateLayout,
     plan: &ClusterPlan,
     tokens: &DevTokenMinter,
+    console_link: Option<&str>,
     elapsed: Duration,
 ) -> Result<(), DevError> {
     let summary = DatasetSummary::read(layout).unwrap_or_default();
     let shop = format!("http://{}/", plan.shop_address);
     if std::io::stdout().is_terminal() {
         print_line(&format!("\nBailiwick is ready. Open\n\n    {shop}\n"));
+        if let Some(link) = console_link {
+            print_line(&format!("This link opens the console for staff, once:\n\n    {link}\n"));
+        }
         if let Some(source) = summary.describe_source() {
             print_line(&format!("Data: {source}."));
         }
@@ -50,6 +54,9 @@ pub(super) fn print_banner(
         "\nmore tokens: bailiwick dev token --sub alice --home EU-DE; Ctrl-C stops the cluster",
     );
     // Programs read standard output, so its lines stay as they were released.
+    if let Some(link) = console_link {
+        eprintln!("console: {link}");
+    }
     eprintln!("shop: {shop}");
     Ok(())
 }

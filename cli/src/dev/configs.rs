@@ -93,9 +93,17 @@ pub(super) fn format_router_config(
         .collect();
     let edges: String =
         plan.routers().map(|other| format!("{} = {:?}\n", other.domain, other.url())).collect();
+    // A browser signs only on localhost or behind TLS.
+    let console = match router.netns {
+        Some(_) => String::new(),
+        None => format!(
+            "[console]\nurl = \"http://{}\"\npublic_page = true\ndev_site = \"http://{}\"\n\n",
+            router.admin_address, plan.shop_address
+        ),
+    };
     format!(
         "listen = \"{}\"\nadmin_listen = \"{}\"\nlocation = {:?}\nidentity = {}\ntrust = {}\n\n\
-         {}\n[edges]\n{edges}\n{nodes}",
+         {}\n{console}[edges]\n{edges}\n{nodes}",
         router.listen_address,
         router.admin_address,
         router.location,

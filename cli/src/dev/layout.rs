@@ -48,6 +48,11 @@ impl StateLayout {
         self.pki_dir().join(domain).join("keys")
     }
 
+    /// The folder with the private keys of the made-up staff. No node or router reads it.
+    pub(super) fn staff_dir(&self) -> PathBuf {
+        self.pki_dir().join("staff")
+    }
+
     /// The file with the cluster's secret.
     #[must_use]
     pub fn cluster_key_file(&self) -> PathBuf {

@@ -16,6 +16,7 @@ mod plan;
 mod ports;
 mod runtime;
 mod shop;
+mod staff;
 mod temp_cluster;
 mod tokens;
 
@@ -25,6 +26,7 @@ pub use layout::{StateLayout, StateLock};
 pub use netns::Netns;
 pub(crate) use packs::default_packs;
 pub use plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan};
+pub use staff::StaffMember;
 pub use temp_cluster::TempCluster;
 pub use tokens::DevTokenMinter;
 
@@ -50,6 +52,10 @@ pub async fn run(args: DevArgs) -> Result<(), DevError> {
             let layout = StateLayout::new(&token.dir);
             layout.require_cluster()?;
             print_line(&DevTokenMinter::open(&layout)?.mint_from_args(&token)?);
+            Ok(())
+        }
+        Some(DevCommand::Console { person, dir }) => {
+            print_line(&person.fetch_console_link(&StateLayout::new(&dir)).await?);
             Ok(())
         }
         None => run_cluster(args.run).await,
@@ -120,7 +126,12 @@ async fn prepare_and_announce(
     };
     progress.finish_and_clear();
     shop.open_doors();
-    banner::print_banner(layout, plan, &tokens, began.elapsed())?;
+    // Routers in network namespaces have no console.
+    let console = match args.places.is_empty() {
+        true => StaffMember::default().fetch_console_link(layout).await.ok(),
+        false => None,
+    };
+    banner::print_banner(layout, plan, &tokens, console.as_deref(), began.elapsed())?;
     if let Some(notice) = notice {
         print_line(&format!("\n{notice}"));
     }

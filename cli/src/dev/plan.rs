@@ -15,7 +15,7 @@ use super::error::DevError;
 use super::layout::StateLayout;
 use super::ports::PortAllocator;
 use super::tokens::DevTokenMinter;
-use super::{configs, packs};
+use super::{configs, packs, staff};
 use crate::dev::netns::Netns;
 
 const CLUSTER_NAME: &str = "dev";
@@ -136,6 +136,7 @@ pub(super) fn prepare_cluster(
     for (domain, _, _) in DOMAINS {
         create_domain(layout, domain)?;
     }
+    staff::write_owners(layout, args.policy_wait)?;
     packs::write_packs(layout)?;
     let mut domains = Vec::new();
     // All ports stay reserved until the plan is complete, so that none is assigned twice.
@@ -220,7 +221,7 @@ fn cluster_name() -> ClusterName {
     ClusterName::new(CLUSTER_NAME).unwrap_or_else(|_| unreachable!("a constant label"))
 }
 
-fn parse_domain_id(text: &str) -> Result<DomainId, DevError> {
+pub(super) fn parse_domain_id(text: &str) -> Result<DomainId, DevError> {
     DomainId::new(text).map_err(|error| DevError::Config(error.to_string()))
 }
 

@@ -43,6 +43,7 @@ impl TempCluster {
             people: 0,
             issuer: None,
             audience: None,
+            policy_wait: None,
         };
         let plan = plan::prepare_cluster(&layout, &args)?;
         let progress = create_spinner("starting nodes and routers");

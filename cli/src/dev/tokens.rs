@@ -124,12 +124,21 @@ impl DevTokenMinter {
     /// # Errors
     /// [`DevError::InvalidTokenRequest`].
     pub fn mint_operator_token(&self, home: &Jurisdiction) -> Result<String, DevError> {
+        self.mint_staff_token("operator", home, "items:write policy:read cluster:admin recommend")
+    }
+
+    pub(super) fn mint_staff_token(
+        &self,
+        name: &str,
+        home: &Jurisdiction,
+        scopes: &str,
+    ) -> Result<String, DevError> {
         self.sign_token(&NewToken {
-            subject: Subject::new("operator").map_err(|e| token_error(&e))?,
+            subject: Subject::new(name).map_err(|e| token_error(&e))?,
             home: home.clone(),
             azp: "demo".into(),
             age_band: AgeBand::Adult,
-            scopes: parse_scopes("items:write policy:read cluster:admin recommend")?,
+            scopes: parse_scopes(scopes)?,
             child: None,
             lifetime_s: TOKEN_LIFETIME_S,
         })

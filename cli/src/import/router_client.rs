@@ -8,16 +8,15 @@ use std::time::{Duration, Instant};
 use bailiwick_core::error_kind::ErrorKind;
 use bytes::Bytes;
 use http::{Method, StatusCode, header};
-use reqwest::{Certificate, Url};
+use reqwest::Url;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::ImportError;
 use crate::client::{ClientError, RawResponse, parse_response};
 use crate::dev::{DevTokenMinter, TokenArgs};
+use crate::https;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A call is repeated for this long. An election or a restart takes less.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -61,23 +60,10 @@ impl RouterClient {
         ca_file: Option<&Path>,
     ) -> Result<Self, ImportError> {
         let address = parse_address(address)?;
-        // A redirect would carry people's rows to a router that nobody chose.
-        let mut builder = reqwest::Client::builder()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(CALL_TIMEOUT);
-        if address.scheme() == "http" {
-            // A proxy could read the rows and the token.
-            builder = builder.no_proxy();
-        }
-        if let Some(file) = ca_file {
-            let pem = std::fs::read(file).map_err(ImportError::file_error(file))?;
-            builder = Certificate::from_pem_bundle(&pem)?
-                .into_iter()
-                .fold(builder, reqwest::ClientBuilder::add_root_certificate);
-        }
+        let read = |file| std::fs::read(file).map_err(ImportError::file_error(file));
+        let authorities = ca_file.map(read).transpose()?;
         Ok(Self {
-            http: builder.build()?,
+            http: https::configure_client(&address, authorities.as_deref())?.build()?,
             address,
             token: Arc::new(token),
             has_answered: Arc::default(),
@@ -174,25 +160,15 @@ impl RouterClient {
         &self,
         request: reqwest::RequestBuilder,
     ) -> Result<RawResponse, ClientError> {
-        let unreachable = |error: reqwest::Error| {
-            let error: &dyn std::error::Error = &error.without_url();
-            let cause =
-                std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error);
-            ClientError::Unreachable {
-                address: self.address.to_string(),
-                problem: cause.to_string(),
-            }
-        };
-        let response = request.send().await.map_err(unreachable)?;
+        let response =
+            request.send().await.map_err(|e| https::describe_silence(&self.address, e))?;
         self.has_answered.store(true, Ordering::Relaxed);
-        let (status, headers) = (response.status(), response.headers().clone());
-        Ok(RawResponse { status, headers, body: response.bytes().await.map_err(unreachable)? })
+        https::read_response(&self.address, response).await
     }
 }
 
 fn parse_address(address: &str) -> Result<Url, ImportError> {
-    let url = Url::parse(address).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    url.ok_or_else(|| ImportError::InvalidAddress(address.to_owned()))
+    https::parse_address(address).ok_or_else(|| ImportError::InvalidAddress(address.to_owned()))
 }
 
 fn encode_lines(lines: impl IntoIterator<Item: Serialize>) -> std::io::Result<Bytes> {

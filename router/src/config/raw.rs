@@ -8,6 +8,7 @@ use bailiwick_net::token::RawTokens;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigErrors, ENV_PREFIX, make_config_fault};
+use crate::console::RawConsole;
 
 /// The configuration as written in the file. It names the files that hold secrets.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -41,6 +42,9 @@ pub struct RawConfig {
     /// The concurrency limits and timeouts.
     #[serde(default)]
     pub limits: RawLimits,
+    /// The console for staff, on the admin port.
+    #[serde(default)]
+    pub console: Option<RawConsole>,
 }
 
 /// Certificate and key of the public port, both PEM.

@@ -311,6 +311,7 @@ pub(super) async fn rig_with(
     change(&mut routing);
     let local = || TcpListener::bind("127.0.0.1:0");
     let parts = RouterResources {
+        console: None,
         local_domain: local_domain.parse().unwrap(),
         routing,
         tokens: Arc::new(TokenVerifier::open(settings).unwrap()),

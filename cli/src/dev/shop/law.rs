@@ -1,6 +1,6 @@
 //! The steps of the law. They retell the node's decision; the shop decides nothing, and only looks up citations.
 
-use bailiwick_core::policy::{ClosedEnum as _, RequestFacts, Service, Signal};
+use bailiwick_core::policy::{ApplicableLaw, ClosedEnum as _, RequestFacts, Service, Signal};
 use bailiwick_pages::shop::LawStep;
 use bailiwick_proto::v1;
 
@@ -9,12 +9,13 @@ use super::wording::{StepTopic, describe_reason, name_domain, name_place, name_s
 
 pub(super) fn explain_steps(
     visit: &ShopVisit<'_>,
+    law: &ApplicableLaw,
     decision: &v1::Decision,
     node: &v1::ServedBy,
 ) -> Vec<LawStep> {
     vec![
-        explain_places(visit, decision),
-        LawStep { citations: cite_age_rules(visit), ..explain_basis(decision) },
+        explain_places(law, decision),
+        LawStep { citations: cite_age_rules(visit, law), ..explain_basis(decision) },
         explain_signals(decision),
         explain_ranking(decision, node),
         explain_storage(decision),
@@ -27,8 +28,8 @@ fn join_reasons(decision: &v1::Decision, topic: StepTopic) -> String {
     reasons.filter(|reason| reason.0 == topic).map(|reason| reason.1).collect::<Vec<_>>().join(" ")
 }
 
-fn explain_places(visit: &ShopVisit<'_>, decision: &v1::Decision) -> LawStep {
-    let mut places = Vec::from([&visit.law.home, &visit.law.location].map(|rules| {
+fn explain_places(law: &ApplicableLaw, decision: &v1::Decision) -> LawStep {
+    let mut places = Vec::from([&law.home, &law.location].map(|rules| {
         rules.resolution.as_pack().map_or("the strictest rules", |pack| name_place(pack.pack()))
     }));
     places.dedup();
@@ -55,13 +56,13 @@ fn explain_basis(decision: &v1::Decision) -> LawStep {
 }
 
 /// Returns the citations of the rules that name a basis for the person's age.
-fn cite_age_rules(visit: &ShopVisit<'_>) -> Vec<String> {
+fn cite_age_rules(visit: &ShopVisit<'_>, law: &ApplicableLaw) -> Vec<String> {
     let facts = RequestFacts {
         age_band: visit.person.age_band,
         ..RequestFacts::anonymous(Service::General)
     };
     let mut citations = Vec::new();
-    for found in visit.law.policy.matching_rules(&facts) {
+    for found in law.policy.matching_rules(&facts) {
         if found.rule.terms.basis.is_some() && !citations.contains(&found.rule.source.cite) {
             citations.push(found.rule.source.cite.clone());
         }

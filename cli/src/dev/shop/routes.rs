@@ -26,8 +26,9 @@ impl Shop {
             .route("/", get(show_window).post(show_window))
             .route("/shop/covers/{cover}", get(show_cover))
             .route(DEMO_TOKEN_PATH, post(mint_demo_token))
-            .route_layer(axum::middleware::map_request(guard::refuse_foreign_sites))
             .with_state(Arc::clone(self))
+            .merge(crate::dev::staff::build_routes(&self.layout))
+            .route_layer(axum::middleware::map_request(guard::refuse_foreign_sites))
     }
 
     /// Serves the shop on its own port. With `--processes` the routers are those of production, which have no shop.

@@ -1,6 +1,6 @@
 //! One person at one place, with the clients that speak for that person.
 
-use bailiwick_core::policy::ApplicableLaw;
+use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
@@ -58,6 +58,29 @@ impl<'a> ShopVisit<'a> {
         let (local_client, home_client) = (connect(edge)?, connect(home_edge)?);
         let law = shop.packs.resolve_law(&person.home, &edge.location, today);
         Ok(Self { shop, content, person, edge, sends_gpc, law, local_client, home_client })
+    }
+
+    /// Fetches the packs behind a decision, if staff have replaced the default ones.
+    pub(super) async fn fetch_changed_law(&self, decision: &v1::Decision) -> Option<ApplicableLaw> {
+        let is_default = |used: &v1::PackRef| {
+            self.law.packs.iter().any(|own| *own.pack == used.pack && own.version == used.version)
+        };
+        if decision.packs.iter().all(is_default) {
+            return None;
+        }
+        let token = self.shop.tokens.mint_operator_token(&self.edge.location).ok()?;
+        let (client, mut files) = (self.edge.client.with_token(&token).ok()?, Vec::new());
+        for v1::PackRef { pack, version, .. } in &decision.packs {
+            let policy: v1::Policy =
+                client.get(&format!("/v1/policies/{pack}?version={version}")).await.ok()?;
+            files.push(PackFile::parse(&policy.source).ok()?);
+        }
+        let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+        Some(PackSet::compile(files).ok()?.resolve_law(
+            &self.person.home,
+            &self.edge.location,
+            today,
+        ))
     }
 
     pub(super) fn format_address(&self) -> String {

@@ -41,7 +41,10 @@ pub(super) async fn build_view(
         card.is_new = form.is_new_value("shown", &card.item);
     }
     let decision = answer.decision.unwrap_or_default();
-    let mut steps = law::explain_steps(visit, &decision, &answer.served_by.unwrap_or_default());
+    let changed_law = visit.fetch_changed_law(&decision).await;
+    let law = changed_law.as_ref().unwrap_or(&visit.law);
+    let mut steps =
+        law::explain_steps(visit, law, &decision, &answer.served_by.unwrap_or_default());
     for step in &mut steps {
         step.is_changed = form.is_new_value("step", &step.answer);
     }

@@ -1,0 +1,226 @@
+//! The arguments of the commands that change the law.
+
+use std::path::PathBuf;
+
+use bailiwick_core::ids::Jurisdiction;
+use bailiwick_ledger::{PublicKey, StaffRole};
+use clap::{Args, Subcommand};
+
+pub(super) const EFFECT_DAYS: u32 = 7;
+
+/// The subcommands of `bailiwick policy` for a running cluster.
+#[derive(Debug, Subcommand)]
+pub enum ChangeCommand {
+    /// Make, show, add, revoke and list the signing keys of staff.
+    Key {
+        #[command(subcommand)]
+        command: KeyCommand,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+    /// Begin a change: a new version of a pack, the end of a suspension, or the claim to a place.
+    Draft {
+        #[command(flatten)]
+        subject: DraftSubject,
+        #[command(flatten)]
+        grounds: DraftGrounds,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+    /// Hand your draft to the approvers.
+    Submit {
+        /// Show the draft on the public page, for comment.
+        #[arg(long)]
+        public: bool,
+        #[command(flatten)]
+        target: DraftTarget,
+    },
+    /// Read another person's draft and its effect, then approve it.
+    Approve {
+        /// Approve without being asked.
+        #[arg(long, short)]
+        yes: bool,
+        #[command(flatten)]
+        target: DraftTarget,
+    },
+    /// Start an approved tightening, or schedule any other approved change.
+    Activate(DraftTarget),
+    /// End a draft that has not started.
+    Discard(DraftTarget),
+    /// Stop all profiling or one variant, at once and without an approval.
+    Suspend {
+        /// `profiling`, or a variant such as profile_full.
+        target: String,
+        /// The place. Without it, your whole domain.
+        #[arg(long)]
+        place: Option<Jurisdiction>,
+        /// The reason, for the record.
+        #[arg(long)]
+        reason: String,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+    /// Draft the withdrawal of a version. The version before it then holds again.
+    Withdraw {
+        /// The pack, for example EU-DE.
+        pack: Jurisdiction,
+        /// The number of the version.
+        #[arg(value_name = "VERSION")]
+        number: u32,
+        #[command(flatten)]
+        grounds: DraftGrounds,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+    /// Show which worked cases and how many logged decisions a draft would change.
+    Effect {
+        /// Days of logged decisions to replay.
+        #[arg(long, default_value_t = EFFECT_DAYS, value_parser = clap::value_parser!(u32).range(1..=31))]
+        days: u32,
+        #[command(flatten)]
+        target: DraftTarget,
+    },
+    /// Show the packs, drafts, suspensions and nodes of your domain, or one draft.
+    Status {
+        /// The id of a draft, or its first digits.
+        id: Option<String>,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+    /// Show who changed the law, and when.
+    Log {
+        /// Only statements after this position.
+        #[arg(long, default_value_t = 0)]
+        after: u32,
+        #[command(flatten)]
+        cluster: LawClusterArgs,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum KeyCommand {
+    /// Make a private key in a new file. Print its public half, and the lines for owners.toml.
+    New {
+        /// The file. An existing one is never replaced.
+        file: PathBuf,
+        /// Your domain, for example eu.
+        #[arg(long, default_value = "YOUR-DOMAIN", hide_default_value = true)]
+        domain: String,
+        #[command(flatten)]
+        holder: KeyHolder,
+    },
+    /// Print the public half of a key file.
+    Show {
+        /// The file.
+        file: PathBuf,
+    },
+    /// Let another key sign. Your own key needs the role `keys`.
+    Add {
+        /// The new key.
+        public_key: PublicKey,
+        #[command(flatten)]
+        holder: KeyHolder,
+    },
+    /// Take a key back, with its approvals of drafts that have not started.
+    Revoke {
+        /// The key, as `key list` prints it.
+        public_key: PublicKey,
+    },
+    /// List the keys of your domain.
+    List,
+}
+
+#[derive(Debug, Args)]
+pub struct KeyHolder {
+    /// The holder's handle, of a-z, 0-9 and ._-@. All domains can read it.
+    #[arg(long)]
+    pub(super) person: String,
+    /// The key's rights: author, approver, keys.
+    #[arg(long, value_delimiter = ',', default_value = "author,approver")]
+    pub(super) roles: Vec<StaffRole>,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct DraftSubject {
+    /// The file with the new version of a pack.
+    pub(super) file: Option<PathBuf>,
+    /// End the suspension with this id.
+    #[arg(long, value_name = "ID")]
+    pub(super) lift: Option<String>,
+    /// Claim a place that no domain owns.
+    #[arg(long, value_name = "PLACE")]
+    pub(super) claim: Option<Jurisdiction>,
+}
+
+#[derive(Debug, Args)]
+pub struct DraftGrounds {
+    /// The reason for the change. Only a tightening needs none.
+    #[arg(long)]
+    pub(super) reason: Option<String>,
+    /// The law or decision behind it. Only a tightening needs none.
+    #[arg(long, alias = "cite")]
+    pub(super) citation: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct DraftTarget {
+    /// The id of the draft, or its first digits.
+    pub(super) id: String,
+    #[command(flatten)]
+    cluster: LawClusterArgs,
+}
+
+#[derive(Args)]
+#[command(next_help_heading = "Cluster and person")]
+pub struct LawClusterArgs {
+    /// Address of a router of your domain. The default is the development cluster in --dir.
+    #[arg(long, global = true, value_name = "URL", alias = "url", env = "BAILIWICK_POLICY_ROUTER")]
+    pub(super) router: Option<String>,
+    /// Token with the scope policy:read, and for changes policy:write or policy:approve.
+    #[arg(long, global = true)]
+    pub(super) token: Option<String>,
+    /// File with such a token.
+    #[arg(long, global = true, value_name = "FILE", env = "BAILIWICK_POLICY_TOKEN_FILE")]
+    pub(super) token_file: Option<PathBuf>,
+    /// File with your private key.
+    #[arg(long, global = true, value_name = "FILE", env = "BAILIWICK_POLICY_KEY")]
+    pub(super) key: Option<PathBuf>,
+    /// PEM file with further CAs to trust.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(super) ca_file: Option<PathBuf>,
+    /// Act as one of the development cluster's staff, for example ada, ben or cleo.
+    #[arg(long = "as", global = true, value_name = "PERSON")]
+    pub(super) dev_person: Option<crate::dev::StaffMember>,
+    /// State folder of the development cluster.
+    #[arg(long, global = true, default_value = ".bailiwick")]
+    pub(super) dir: PathBuf,
+    /// Print JSON.
+    #[arg(long, global = true)]
+    pub(super) json: bool,
+}
+
+impl std::fmt::Debug for LawClusterArgs {
+    /// Omits the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LawClusterArgs").field("router", &self.router).finish_non_exhaustive()
+    }
+}
+
+impl ChangeCommand {
+    pub(super) fn cluster_args(&self) -> &LawClusterArgs {
+        match self {
+            Self::Key { cluster, .. }
+            | Self::Draft { cluster, .. }
+            | Self::Suspend { cluster, .. }
+            | Self::Withdraw { cluster, .. }
+            | Self::Status { cluster, .. }
+            | Self::Log { cluster, .. } => cluster,
+            Self::Submit { target, .. }
+            | Self::Approve { target, .. }
+            | Self::Effect { target, .. }
+            | Self::Activate(target)
+            | Self::Discard(target) => &target.cluster,
+        }
+    }
+}

@@ -1,0 +1,135 @@
+// Connects the console's forms to the person's key, and loads the parts of a page that change.
+
+import { forgetKey, openKey, signForm } from "./signing.js";
+
+const TYPING_PAUSE_MS = 250;
+const POLL_PAUSE_MS = 500;
+const WATCH_MS_MAX = 3_600_000;
+
+const find = (selector) => document.querySelector(selector);
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const parsePage = (text) => new DOMParser().parseFromString(text, "text/html");
+const showNotice = (error) => find("#notice").replaceChildren(error.message);
+const session = JSON.parse(find("#session").dataset.session);
+/** The editor's text is kept under this name, so that it outlasts a reload or a new login. */
+const unsavedName = `${session.account} ${location.search}`;
+
+/** Gets a path, or posts a message to it. Throws the router's own words if it refuses. */
+async function callRouter(path, message) {
+  const headers = { "content-type": "application/json", "x-csrf-token": session.csrfToken };
+  const options = message === undefined ? {} : { method: "POST", headers, body: JSON.stringify(message) };
+  const response = await fetch(path, options).catch((cause) => {
+    throw new Error("The router does not answer. Reload the page before you repeat a step.", { cause });
+  });
+  const text = await response.text();
+  if (response.status === 413) throw new Error("The file is too large for a pack.");
+  if (!response.ok) throw new Error(parsePage(text).querySelector("#problem")?.textContent ?? text);
+  return text;
+}
+
+/** Returns a function that fills `target` from the router. A late answer never replaces a newer one. */
+function createLoader(target, selector = "body") {
+  let latest = 0;
+  return async (path, message) => {
+    const turn = ++latest;
+    const pick = (text) => parsePage(text).querySelector(selector).childNodes;
+    const nodes = await callRouter(path, message).then(pick, (error) => [error.message]);
+    if (turn === latest) target.replaceChildren(...nodes);
+  };
+}
+
+function explainObstacle({ role, only, except }, grant) {
+  if (!grant) return "This browser can't sign yet. Give its key, from the page Keys, to a colleague who adds keys.";
+  if (grant.revoked) return "The key of this browser was revoked.";
+  if (role && !grant.roles?.includes(role)) return `Your key lacks the role “${role}”.`;
+  if (only && only !== grant.person) return `This step is for ${only}.`;
+  if (except?.split(" ").includes(grant.person)) return "You have signed this draft. Another person must do this.";
+  return "";
+}
+
+function connectForm(form, key, grant) {
+  const [button, output] = [form.querySelector("button"), form.querySelector("output")];
+  output.value = explainObstacle(form.dataset, grant);
+  button.disabled = output.value !== "";
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    if (form.ariaBusy || (form.dataset.question && !confirm(form.dataset.question))) return;
+    form.ariaBusy = "true";
+    try {
+      const next = await callRouter("/console/statements", await signForm(form, session.audience, key));
+      sessionStorage.removeItem(unsavedName);
+      location.assign(next);
+    } catch (error) {
+      output.value = error.message;
+      form.ariaBusy = null;
+    }
+  });
+}
+
+function showOwnKey(key, grant) {
+  find("#own-key").textContent = key.publicKey;
+  find("#key-advice").textContent = explainObstacle({}, grant) || `It signs as ${grant.person}, with this key:`;
+  find("#renew-key").hidden = !grant?.revoked;
+  find("#renew-key").onclick = () => forgetKey(session.account).then(() => location.reload(), showNotice);
+}
+
+async function startSigning() {
+  const key = await openKey(session.account).catch((cause) => {
+    throw new Error("This browser can't keep an Ed25519 key. Use a current one, and allow site data.", { cause });
+  });
+  let grant = session.keys.find((known) => known.key === key.publicKey);
+  if (!grant && session.isDev) grant = JSON.parse(await callRouter("/console/dev/keys", key.publicKey));
+  for (const form of document.querySelectorAll("[data-sign]")) connectForm(form, key, grant);
+  find("#signer").textContent = grant && !grant.revoked ? `Signs as ${grant.person}` : "Can't sign yet";
+  if (find("#own-key")) showOwnKey(key, grant);
+}
+
+function selectLine(source, number) {
+  const lines = source.value.split("\n").slice(0, number);
+  const end = lines.join("\n").length;
+  source.setSelectionRange(end - lines.at(-1).length, end);
+  source.focus();
+}
+
+function startEditor(source) {
+  const load = createLoader(find("#check"));
+  const check = () => load("/console/check", source.value);
+  // Text that began from another version would undo what has changed since.
+  const unsaved = JSON.parse(sessionStorage.getItem(unsavedName));
+  if (unsaved?.base === source.defaultValue) source.value = unsaved.text;
+  let timer = setTimeout(check);
+  source.addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = setTimeout(check, TYPING_PAUSE_MS);
+    sessionStorage.setItem(unsavedName, JSON.stringify({ base: source.defaultValue, text: source.value }));
+  });
+  find("#check").onclick = ({ target }) => target.dataset.line && selectLine(source, Number(target.dataset.line));
+}
+
+function startTrial(form) {
+  const load = createLoader(find("#answer"), "#answer");
+  form.addEventListener("change", () => {
+    history.replaceState(null, "", `?${new URLSearchParams(new FormData(form))}`);
+    load(location.href);
+  });
+}
+
+/** Reloads the page when a change that waits or spreads has moved on. An empty time means now. */
+async function watchChange(at) {
+  const wait = at ? Date.parse(at) - Date.now() : 0;
+  if (wait > WATCH_MS_MAX) return;
+  await sleep(wait);
+  for (let pause = POLL_PAUSE_MS; ; pause *= 1.2) {
+    await sleep(pause);
+    const page = parsePage(await callRouter(location.href));
+    if (page.querySelector("[data-changes-at]")?.dataset.changesAt !== at) return location.reload();
+  }
+}
+
+find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
+find("#notice").onclick = () => find("#notice").replaceChildren();
+if (find("#source")) startEditor(find("#source"));
+if (find("#trial")) startTrial(find("#trial"));
+if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);
+if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);
+startSigning().catch(showNotice);

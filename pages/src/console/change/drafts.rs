@@ -1,0 +1,71 @@
+//! The list of drafts, and the ways to begin one.
+
+use bailiwick_proto::v1;
+use maud::{Markup, html};
+
+use crate::console::StaffView;
+use crate::console::parts::{
+    SigningForm, render_grounds, render_intro, render_panel, render_place_options, render_state,
+    render_step,
+};
+use crate::console::text::{capitalize, format_time, format_wait, shorten_id};
+
+/// Renders the drafts of the reader's domain.
+#[must_use]
+pub fn render_drafts(view: &StaffView) -> String {
+    let (open, closed): (Vec<_>, Vec<_>) = view
+        .status
+        .drafts
+        .iter()
+        .partition(|draft| view.is_open(draft) || draft.review_due.is_some());
+    let wait = format_wait(view.status.wait_seconds);
+    let lead = format!(
+        "A tightening needs one approver and starts at once. Any other change needs two, and waits {wait}."
+    );
+    let claim = SigningForm {
+        action: "claim",
+        button: "Draft the claim",
+        role: Some("author"),
+        ..SigningForm::default()
+    };
+    view.render_page("Drafts", "Drafts", &html! {
+        (render_intro(html! { "Nobody changes the law " em { "alone." } }, lead))
+        .columns {
+            div {
+                (render_panel("Under way", render_draft_list(&open))) (render_panel("Finished", render_draft_list(&closed)))
+            }
+            div { (render_panel("Begin a draft", html! {
+                form action="/console/drafts/new" {
+                    label { "Pack" select name="pack" {
+                        (render_place_options(&view.list_own_places(), view.law.location.as_str()))
+                        option value="" { "A new pack" }
+                    } }
+                    button.button.primary { "Open the editor" }
+                }
+                details {
+                    summary { "Claim a place that no domain owns" }
+                    (claim.render_around(html! {
+                        label { "Code of the place" input name="place" required; } (render_grounds(true))
+                    }))
+                }
+            })) }
+        }
+    })
+}
+
+pub(in crate::console) fn render_draft_list(drafts: &[&v1::PolicyDraft]) -> Markup {
+    html! {
+        @if drafts.is_empty() { p.muted { "There is no such draft." } }
+        ul.rows { @for draft in drafts { li {
+            span {
+                a href={ "/console/drafts/" (draft.id) } { (capitalize(&draft.title)) } " " code.muted {
+                    (shorten_id(&draft.id))
+                }
+            }
+            (render_state(&draft.state))
+            (render_step(draft.author.as_ref()))
+            @if draft.state == "scheduled" { small { "Starts " (format_time(draft.starts_at())) } }
+            @if let Some(due) = &draft.review_due { small { "Needs a review by " (format_time(due)) } }
+        } } }
+    }
+}

@@ -1,0 +1,50 @@
+//! The effect of a draft on logged decisions and on the worked cases.
+
+use bailiwick_proto::v1;
+use maud::html;
+
+use crate::console::parts::render_table;
+
+/// A longer list of cases begins folded.
+const OPEN_CASES_MAX: usize = 5;
+
+/// Renders a part of the draft's page. It comes on its own, since the replay can take seconds.
+#[must_use]
+pub fn render_effect(effect: &v1::DraftEffect) -> String {
+    let changed: u64 = effect.changed_decisions.iter().map(|group| group.count).sum();
+    let part = html! {
+        .figures {
+            p {
+                strong {
+                    (changed)
+                } " of " (effect.decisions) " decisions of the last " (effect.days) " days would differ"
+            }
+            p {
+                strong {
+                    (effect.changed_cases.len())
+                } " of " (effect.cases) " worked cases change, as of " (effect.as_of)
+            }
+        }
+        @if !effect.incomplete_nodes.is_empty() {
+            p.alert { "The counts lack decisions of " (effect.incomplete_nodes.join(", ")) "." }
+        }
+        @if changed > 0 {
+            (render_table("Changed decisions", &["Home", "Before", "After", "Decisions"], html! {
+                @for group in &effect.changed_decisions { tr {
+                    th scope="row" { (group.place) }
+                    td { code { (group.before) } }
+                    td { code { (group.after) } @if group.before == group.after { ", on other terms" } }
+                    td { (group.count) }
+                } }
+            }))
+        }
+        @if !effect.changed_cases.is_empty() { details open[effect.changed_cases.len() <= OPEN_CASES_MAX] {
+            summary { "The cases that change" }
+            ul.rows { @for case in &effect.changed_cases { li {
+                p { b { (case.case_id) } " " (case.request) }
+                pre.diff { del { "- " (case.before) } ins { "+ " (case.after) } }
+            } } }
+        } }
+    };
+    part.into_string()
+}

@@ -1,0 +1,73 @@
+//! The keys of the domain's staff, and the key of this browser.
+
+use bailiwick_proto::v1;
+use maud::{Markup, html};
+
+use crate::console::StaffView;
+use crate::console::parts::{SigningForm, render_intro, render_panel, render_state, render_table};
+
+/// Renders the keys. The script fills in the browser's own one.
+#[must_use]
+pub fn render_keys(view: &StaffView) -> String {
+    let mut keys: Vec<_> = view.status.keys.iter().collect();
+    keys.sort_by_key(|key| (key.revoked, &key.person, &key.added_by));
+    let form = SigningForm {
+        action: "addKey",
+        button: "Sign the key",
+        role: Some("keys"),
+        ..SigningForm::default()
+    };
+    view.render_page("Keys", "Keys", &html! {
+        (render_intro(
+            html! { "Who may " em { "sign." } },
+            "A login lets you read. A change also needs your key, which no server holds.",
+        ))
+        .columns {
+            (render_panel("The keys of your domain", html! {
+                @if keys.is_empty() {
+                    p.muted { "There is none yet. Your operator puts the first keys into owners.toml." }
+                }
+                @else {
+                    (render_table("Keys", &["Person and key", "Roles", "Added by", "Action"], html! {
+                        @for key in keys { (render_key(key)) }
+                    }))
+                }
+            }))
+            div {
+                (render_panel("This browser", html! {
+                    p #key-advice {}
+                    pre #own-key {}
+                    .buttons { button.button #renew-key hidden { "Make a new key" } }
+                }))
+                (render_panel("Add a colleague's key", form.render_around(html! {
+                    label { "Handle" input name="person" maxlength="64" autocapitalize="off" required; }
+                    label { "Public key" input name="key" autocomplete="off" required; }
+                    fieldset.buttons {
+                        legend { "Roles" }
+                        @for role in ["author", "approver", "keys"] {
+                            label { input type="checkbox" name="roles" value=(role) checked[role != "keys"]; (role) }
+                        }
+                    }
+                })))
+            }
+        }
+    })
+}
+
+fn render_key(key: &v1::PolicyKey) -> Markup {
+    let question =
+        format!("Revoke this key of {}? Its approvals of open drafts go too.", key.person);
+    let form = SigningForm {
+        action: "revokeKey",
+        button: "Revoke",
+        hidden_fields: &[("key", &key.key)],
+        question: Some(&question),
+        ..SigningForm::default()
+    };
+    html! { tr {
+        th scope="row" { b { (key.person) } small { code { (key.key) } } }
+        td { (key.roles.join(", ")) }
+        td { (key.added_by.as_deref().unwrap_or("owners.toml")) }
+        td { @if key.revoked { (render_state("revoked")) } @else { (form.render_around("")) } }
+    } }
+}

@@ -1,0 +1,127 @@
+//! The map: one tile for each pack, roughly where its place lies. It shows no borders.
+
+use bailiwick_core::policy::{
+    AgeAssurance, AgeBand, AlgorithmVariant, Consent, HomeStatus, ListPurpose, PackFile,
+    PersonalizationToggle, RequestFacts, Service, decide_with,
+};
+use maud::{Markup, html};
+
+use crate::console::text::{describe_variant, name_place};
+use crate::console::{LawView, PageQuery};
+
+/// The grid: `.` is sea, `+` is land, any other word is a pack. Packs without a cell get rows below it.
+const WORLD: &str = include_str!("world.txt");
+const COLUMNS: usize = 24;
+const CELL: usize = 42;
+const SHADES: [&str; 4] = ["By profile", "By own choices", "Without a profile", "Nothing is sent"];
+
+/// A typical request of a resident. The map shows the answer of each place.
+pub(super) struct MapLens {
+    id: &'static str,
+    pub(super) label: &'static str,
+    facts: (Service, ListPurpose, AgeBand, Consent),
+}
+
+pub(super) const LENSES: [MapLens; 4] = {
+    use {AgeBand::*, ListPurpose::*, Service::*};
+    [
+        MapLens {
+            id: "adult",
+            label: "Adult, not asked",
+            facts: (General, Feed, Adult, Consent::None),
+        },
+        MapLens {
+            id: "consent",
+            label: "Adult who consents",
+            facts: (General, Feed, Adult, Consent::Granted),
+        },
+        MapLens {
+            id: "teen",
+            label: "16, social feed",
+            facts: (Social, Feed, SixteenSeventeen, Consent::Granted),
+        },
+        MapLens {
+            id: "ads",
+            label: "16, advertising",
+            facts: (Social, Advertising, SixteenSeventeen, Consent::Granted),
+        },
+    ]
+};
+
+impl MapLens {
+    pub(super) fn decide_variant(&self, law: &LawView, place: &PackFile) -> AlgorithmVariant {
+        let (service, purpose, age_band, consent) = self.facts;
+        let facts = RequestFacts {
+            purpose,
+            age_band,
+            consent,
+            age_assurance: AgeAssurance::Verified,
+            toggle: PersonalizationToggle::Unset,
+            home_status: HomeStatus::Reachable,
+            ..RequestFacts::anonymous(service)
+        };
+        decide_with(&law.packs.resolve_law(place.pack(), place.pack(), law.today), &facts).variant
+    }
+}
+
+/// Renders the map. A tile links to its pack below `pack_path`.
+pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> Markup {
+    let lens = LENSES
+        .iter()
+        .find(|lens| query.get("for").is_some_and(|id| id == lens.id))
+        .unwrap_or(&LENSES[0]);
+    let places = law.list_places();
+    let world = WORLD.split_whitespace();
+    let further = places
+        .iter()
+        .map(|file| file.pack().as_str())
+        .filter(|code| world.clone().all(|cell| cell != *code));
+    let cells: Vec<_> = world.clone().chain(further).collect();
+    html! { section.panel {
+        .list-head {
+            h2 { "What a list may use" }
+            form.segments { @for choice in &LENSES {
+                button name="for" value=(choice.id) aria-pressed=(choice.id == lens.id) { (choice.label) }
+            } }
+        }
+        .scroller { svg.map role="group" aria-label="Map of places"
+            viewBox={ "0 0 " (COLUMNS * CELL) " " (cells.len().div_ceil(COLUMNS) * CELL) } {
+            @for (index, cell) in cells.iter().enumerate().filter(|(_, cell)| **cell != ".") {
+                g transform={ "translate(" (index % COLUMNS * CELL) " " (index / COLUMNS * CELL) ")" } {
+                    @match places.iter().find(|file| file.pack().as_str() == *cell) {
+                        Some(file) => { (render_tile(file, lens.decide_variant(law, file), pack_path)) }
+                        None => { path d="M7 7h29M7 21h29M7 35h29" {} }
+                    }
+                }
+            }
+        } }
+        ul.legend {
+            @for (shade, words) in SHADES.iter().enumerate() { li.variant data-shade=(shade) { (words) } }
+            li.muted { "For residents of a verified age. At 16, with their own consent." }
+        }
+    } }
+}
+
+fn render_tile(file: &PackFile, variant: AlgorithmVariant, pack_path: &str) -> Markup {
+    let (words, shade) = describe_variant(variant);
+    html! {
+        a href={ (pack_path) (file.pack()) } data-shade=(shade) {
+            title { (name_place(file)) ": " (words) }
+            rect x="2" y="2" width="38" height="38" rx="9" {}
+            @match file.pack().as_str().rsplit_once('-') {
+                Some((parent, own)) => { text.parent x="21" y="16" { (parent) } text x="21" y="31" { (own) } }
+                None => { text x="21" y="26" { (file.pack()) } }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_world_is_a_rectangle() {
+        assert!(WORLD.lines().all(|row| row.split_whitespace().count() == COLUMNS));
+    }
+}

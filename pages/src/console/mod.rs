@@ -1,0 +1,28 @@
+//! The console for staff, and the public page of the law.
+//!
+//! The pages only show. A form with `data-sign` names an action; the browser's script builds the statement and signs it.
+
+mod change;
+mod entrance;
+mod frame;
+mod law;
+mod parts;
+#[cfg(test)]
+mod tests;
+mod text;
+mod view;
+
+pub use change::draft::render_draft;
+pub use change::drafts::render_drafts;
+pub use change::editor::{render_check, render_editor};
+pub use change::effect::render_effect;
+pub use change::keys::render_keys;
+pub use change::log::render_log;
+pub use change::suspensions::render_suspensions;
+pub use entrance::{render_login, render_staff_choice};
+pub use law::pack::render_pack;
+pub use law::places::render_places;
+pub use law::public::{render_public_draft, render_public_law, render_public_pack};
+pub use law::trial::render_trial;
+pub use text::{format_time, reveal_controls};
+pub use view::{LawView, PageQuery, StaffLogin, StaffView, find_base_version};

@@ -1,0 +1,103 @@
+//! Small parts that several pages share.
+
+use bailiwick_core::policy::{AlgorithmVariant, LawSentence, LegalStatus, PackFile};
+use bailiwick_proto::v1;
+use maud::{Markup, Render, html};
+
+use super::text::{describe_variant, format_time, name_place, reveal_controls};
+
+pub(super) fn render_intro(title: impl Render, lead: impl Render) -> Markup {
+    html! { .intro { h1 { (title) } p { (lead) } } }
+}
+
+pub(super) fn render_panel(title: &str, content: impl Render) -> Markup {
+    html! { section.panel { h2 { (title) } (content) } }
+}
+
+pub(super) fn render_state(state: &str) -> Markup {
+    html! { span.state data-state=(state) { (state) } }
+}
+
+pub(super) fn render_variant(variant: AlgorithmVariant) -> Markup {
+    let (words, shade) = describe_variant(variant);
+    html! { span.variant data-shade=(shade) title=(variant) { (words) } }
+}
+
+pub(super) fn render_step(step: Option<&v1::PolicyStep>) -> Markup {
+    html! { @if let Some(step) = step { small { (step.person) ", " (format_time(&step.at)) } } }
+}
+
+/// Renders a table that scrolls sideways on a narrow screen.
+pub(super) fn render_table(label: &str, columns: &[&str], rows: impl Render) -> Markup {
+    html! {
+        .scroller role="group" aria-label=(label) tabindex="0" {
+            table { thead { tr { @for column in columns { th.label scope="col" { (column) } } } } tbody { (rows) } }
+        }
+    }
+}
+
+pub(super) fn render_sentence(sentence: &LawSentence) -> Markup {
+    let text = reveal_controls(&sentence.text);
+    html! {
+        p { @match text.split_once(": ") {
+            Some((conditions, terms)) => { b { (conditions) ": " } (terms) }
+            None => { (text) }
+        } }
+        cite { (reveal_controls(&sentence.cite)) }
+        @if sentence.status == LegalStatus::Disputed { " " span.state { "readings differ" } }
+    }
+}
+
+pub(super) fn render_source(file: &PackFile) -> Markup {
+    html! {
+        details {
+            summary { "The whole file" } pre { @for line in file.text().lines() { (reveal_controls(line)) "\n" } }
+        }
+    }
+}
+
+pub(super) fn render_place_options(places: &[&PackFile], chosen: &str) -> Markup {
+    html! { @for file in places {
+        option value=(file.pack()) selected[file.pack().as_str() == chosen] {
+            (name_place(file)) " (" (file.pack()) ")"
+        }
+    } }
+}
+
+/// Renders the fields for the reason and the citation of a draft.
+pub(super) fn render_grounds(is_required: bool) -> Markup {
+    html! {
+        label { "Reason" input name="reason" maxlength="1000" required[is_required]; }
+        label { "Citation" input name="citation" maxlength="300" required[is_required]; }
+    }
+}
+
+/// A form whose content the browser signs. The cluster checks the rights; the form only explains them early.
+#[derive(Default)]
+pub(super) struct SigningForm<'a> {
+    /// The name of the action in `signing.js`.
+    pub(super) action: &'a str,
+    pub(super) button: &'a str,
+    pub(super) hidden_fields: &'a [(&'a str, &'a str)],
+    pub(super) role: Option<&'a str>,
+    /// The only person who may sign.
+    pub(super) only: Option<&'a str>,
+    /// The people who may not sign, with blanks between them.
+    pub(super) except: Option<&'a str>,
+    /// A question to confirm, for an action that can't be undone.
+    pub(super) question: Option<&'a str>,
+}
+
+impl SigningForm<'_> {
+    pub(super) fn render_around(&self, fields: impl Render) -> Markup {
+        html! {
+            form method="post" data-sign=(self.action) data-role=[self.role] data-only=[self.only]
+                data-except=[self.except] data-question=[self.question] {
+                @for (name, value) in self.hidden_fields { input type="hidden" name=(name) value=(value); }
+                (fields)
+                button.button.primary[self.question.is_none()] disabled { (self.button) }
+                output {}
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+use bailiwick_core::policy::{PackFile, PackSet};
+use bailiwick_proto::v1;
+use serde_json::json;
+
+use super::*;
+
+const MARKUP: &str = r#""></textarea><marquee>"#;
+
+fn write_pack(version: u32, at_most: &str) -> String {
+    format!(
+        "schema = 2\npack = 'MX'\nversion = {version}\ntitle = '{MARKUP}'\ndomain = 'eu'\neffective_from = 2020-01-01\n\
+         [[rules]]\nbasis = 'opt_in'\nwithout = 'contextual'\nat_most = '{at_most}'\ncite = '{MARKUP}'\nstatus = 'firm'\n"
+    )
+}
+
+fn build_view() -> StaffView {
+    let step = json!({"person": "zelda"});
+    let status: v1::LawStatus = serde_json::from_value(json!({
+        "domain": "eu",
+        "position": 5,
+        "packs": [
+            {"pack": "MX", "version": 1, "owner": "eu", "position": 5, "effective_from": "2020-01-01"},
+            {"pack": "MX", "version": 2, "state": "withdrawn", "effective_from": "2020-01-01"},
+            {"pack": "MX", "version": 3, "effective_from": "2030-01-01"},
+        ],
+        "drafts": [{"id": "1", "state": "draft", "author": step, "reason": MARKUP, "source": write_pack(4, "all")}],
+        "suspensions": [{"reason": MARKUP, "by": step}],
+        "nodes": [{"node": "slow", "position": 4}],
+    }))
+    .unwrap();
+    let law = LawView {
+        packs: PackSet::compile(PackFile::parse(&write_pack(1, "profile_std"))).unwrap(),
+        suspensions: status.suspensions.clone(),
+        today: jiff::civil::date(2027, 1, 1),
+        location: "MX".parse().unwrap(),
+    };
+    StaffView { law, status, login: StaffLogin::default() }
+}
+
+#[test]
+fn the_text_of_staff_stays_text() {
+    let (view, query) = (build_view(), PageQuery::from([("home".into(), MARKUP.into())]));
+    let file = view.law.find_current("MX");
+    for page in [
+        render_places(&view, &query),
+        render_pack(&view, file.unwrap(), None),
+        render_editor(&view, file),
+        render_draft(&view, &view.status.drafts[0], file, None),
+        render_suspensions(&view, &query),
+        render_trial(&view, &query),
+        render_check(&view.law, &write_pack(4, "all")),
+    ] {
+        assert!(!page.contains("<marquee") && page.contains("&lt;marquee"), "{page}");
+    }
+    assert_eq!(reveal_controls("§\u{1b}[2K\u{202e}\r"), r"§\u{1b}[2K\u{202e}\r");
+}
+
+#[test]
+fn the_public_pages_name_no_person() {
+    let StaffView { law, status, .. } = build_view();
+    assert!(!render_public_law(&law, &status.drafts, &PageQuery::new()).contains("zelda"));
+    assert!(!render_public_draft(&law, &status.drafts[0], None).contains("zelda"));
+}
+
+#[test]
+fn a_new_place_gets_a_tile_and_a_slow_node_is_named() {
+    let page = render_places(&build_view(), &PageQuery::new());
+    assert!(page.contains("MX</text>") && page.contains("lacks MX version 1"));
+}
+
+#[test]
+fn the_check_tells_the_kind_of_change_or_the_line() {
+    for (version, at_most, words) in [
+        (4, "profile_std", "changes no answer"),
+        (4, "following", "A tightening"),
+        (4, "all", "two approvers"),
+        (4, "everything", "Line 10"),
+        (1, "all", "be used yet"),
+    ] {
+        let part = render_check(&build_view().law, &write_pack(version, at_most));
+        assert!(part.contains(words), "{part}");
+    }
+}
+
+#[test]
+fn withdrawn_and_later_versions_use_up_a_number_but_are_no_base() {
+    let view = build_view();
+    assert!(render_editor(&view, view.law.find_current("MX")).contains("version = 4\n"));
+    assert_eq!(
+        find_base_version(&view.status.packs, &PackFile::parse(&write_pack(4, "all")).unwrap()),
+        Some(1)
+    );
+}
+
+#[test]
+fn the_check_names_a_version_that_would_end_the_change() {
+    let earlier = write_pack(4, "following").replace("2020", "2019");
+    assert!(render_check(&build_view().law, &earlier).contains("Version 1 replaces this one"));
+}

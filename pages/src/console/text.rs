@@ -1,0 +1,94 @@
+//! Plain words for times, places and variants.
+
+use bailiwick_core::policy::{AlgorithmVariant, PackFile, Signal};
+use bailiwick_proto::v1;
+
+/// Shortens a time of the API to `2027-01-25 09:30 UTC`.
+#[must_use]
+pub fn format_time(at: &str) -> String {
+    let time = at.parse::<jiff::Timestamp>();
+    time.map_or_else(|_| at.to_owned(), |time| time.strftime("%F %H:%M UTC").to_string())
+}
+
+/// Spells out the characters that move the cursor or turn the direction of a line. They could hide a part of it.
+#[must_use]
+pub fn reveal_controls(line: &str) -> String {
+    let mut shown = String::with_capacity(line.len());
+    for letter in line.chars() {
+        let is_layout = matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match is_layout || letter.is_control() && letter != '\t' {
+            true => shown.extend(letter.escape_default()),
+            false => shown.push(letter),
+        }
+    }
+    shown
+}
+
+pub(super) fn format_wait(seconds: u32) -> String {
+    if seconds > 3600 && seconds.is_multiple_of(3600) {
+        format!("{} hours", seconds / 3600)
+    } else {
+        format!("{seconds} s")
+    }
+}
+
+pub(super) fn shorten_id(id: &str) -> String {
+    format!("{id:.12}")
+}
+
+pub(super) fn capitalize(text: &str) -> String {
+    text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
+}
+
+/// Returns a title without its remark: `India` for `India (from 2027)`.
+pub(super) fn name_place(file: &PackFile) -> &str {
+    file.title()
+        .split(['(', ','])
+        .map(str::trim)
+        .find(|name| !name.is_empty())
+        .unwrap_or(file.title())
+}
+
+pub(super) fn name_suspension(suspension: &v1::PolicySuspension) -> String {
+    let place = suspension.place.clone().unwrap_or_else(|| format!("domain {}", suspension.domain));
+    format!("No {} in {place}", suspension.target)
+}
+
+pub(super) fn name_signal(signal: Signal) -> &'static str {
+    match signal {
+        Signal::Catalog => "catalog",
+        Signal::Aggregate => "popularity",
+        Signal::Context => "context",
+        Signal::Session => "session",
+        Signal::Follows => "follows",
+        Signal::Explicit => "own choices",
+        Signal::Behavior => "behaviour",
+        Signal::ThirdParty => "other services",
+        Signal::Sensitive => "sensitive traits",
+    }
+}
+
+/// Replaces the codes of signals in a text: `cat agg` becomes `catalog, popularity`.
+pub(super) fn spell_out_signals(text: &str) -> String {
+    let words: Vec<_> =
+        text.split(' ').map(|word| (word, word.parse().ok().map(name_signal))).collect();
+    let runs = words.chunk_by(|one, next| one.1.and(next.1).is_some());
+    let runs = runs
+        .map(|run| Vec::from_iter(run.iter().map(|(word, name)| name.unwrap_or(word))).join(", "));
+    Vec::from_iter(runs).join(" ")
+}
+
+/// Returns the words for a variant, and its shade on the map: 0 uses the most data, 3 sends nothing.
+pub(super) fn describe_variant(variant: AlgorithmVariant) -> (&'static str, u8) {
+    match variant {
+        AlgorithmVariant::ProfileFull => ("Whole profile", 0),
+        AlgorithmVariant::ProfileStandard => ("Profile", 0),
+        AlgorithmVariant::ExplicitOnly => ("Own choices", 1),
+        AlgorithmVariant::Following => ("Followed sources", 1),
+        AlgorithmVariant::SessionOnly => ("Session only", 2),
+        AlgorithmVariant::Contextual => ("Context only", 2),
+        AlgorithmVariant::PopularK => ("Popular items", 2),
+        AlgorithmVariant::Editorial => ("Editors' choice", 2),
+        AlgorithmVariant::Silent => ("Nothing is sent", 3),
+    }
+}

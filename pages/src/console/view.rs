@@ -1,0 +1,95 @@
+//! The values that the pages show.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::policy::{PackFile, PackSet};
+use bailiwick_proto::v1;
+use jiff::civil::Date;
+
+/// The parameters of a page's address.
+pub type PageQuery = BTreeMap<String, String>;
+
+/// The law as a router knows it.
+pub struct LawView {
+    /// The packs, with the suspensions that hold.
+    pub packs: PackSet,
+    /// The suspensions.
+    pub suspensions: Vec<v1::PolicySuspension>,
+    /// The day, in UTC.
+    pub today: Date,
+    /// The router's place.
+    pub location: Jurisdiction,
+}
+
+/// The person who is logged in.
+#[derive(Clone, Default)]
+pub struct StaffLogin {
+    /// The name to show.
+    pub name: String,
+    /// The name under which the browser keeps this person's key.
+    pub account: String,
+    /// The secret that the page sends with each change.
+    pub csrf_token: String,
+    /// The address of `bailiwick dev`, for one of its made-up people.
+    pub dev_site: Option<String>,
+}
+
+/// The common content of all pages behind the login.
+pub struct StaffView {
+    /// The law.
+    pub law: LawView,
+    /// The ledger's report.
+    pub status: v1::LawStatus,
+    /// The reader.
+    pub login: StaffLogin,
+}
+
+impl LawView {
+    /// Returns the version of a pack that counts today, or else the first one to come.
+    #[must_use]
+    pub fn find_current(&self, pack: &str) -> Option<&PackFile> {
+        let versions = || self.packs.packs().filter(|file| file.pack().as_str() == pack);
+        let begun = versions().filter(|file| file.effective_from() <= self.today);
+        let current = begun.max_by_key(|file| (file.effective_from(), file.version()));
+        current.or_else(|| versions().min_by_key(|file| file.effective_from()))
+    }
+
+    /// Returns one version of each pack, by code.
+    pub(super) fn list_places(&self) -> Vec<&PackFile> {
+        let codes: BTreeSet<_> = self.packs.packs().map(PackFile::pack).collect();
+        codes.into_iter().filter_map(|code| self.find_current(code.as_str())).collect()
+    }
+}
+
+impl StaffView {
+    pub(super) fn find_owner(&self, pack: &Jurisdiction) -> Option<&str> {
+        self.status.packs.iter().find(|version| version.pack == pack.as_str())?.owner.as_deref()
+    }
+
+    pub(super) fn can_change(&self, pack: &Jurisdiction) -> bool {
+        self.find_owner(pack) == Some(&self.status.domain)
+    }
+
+    pub(super) fn list_own_places(&self) -> Vec<&PackFile> {
+        self.law.list_places().into_iter().filter(|file| self.can_change(file.pack())).collect()
+    }
+
+    /// Returns true if the draft may still be discarded. A stored version that waits for its day must be withdrawn.
+    pub(super) fn is_open(&self, draft: &v1::PolicyDraft) -> bool {
+        matches!(draft.state.as_str(), "draft" | "submitted" | "approved" | "scheduled")
+            && self.status.packs.iter().all(|version| version.draft() != draft.id)
+    }
+}
+
+/// Returns the version that `file` replaces on its first day.
+#[must_use]
+pub fn find_base_version(versions: &[v1::PackVersion], file: &PackFile) -> Option<u32> {
+    let first_day = file.effective_from().to_string();
+    let others = versions
+        .iter()
+        .filter(|other| other.pack == file.pack().as_str() && other.state != "withdrawn");
+    let earlier = others
+        .filter(|other| (&other.effective_from, other.version) < (&first_day, file.version()));
+    earlier.max_by_key(|other| (&other.effective_from, other.version)).map(|other| other.version)
+}

@@ -1,0 +1,107 @@
+//! Calls the router's own public API as the person who is logged in. Each call passes the same checks as one from outside.
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::policy::PackFile;
+use bailiwick_pages::console::{StaffLogin, StaffView};
+use bailiwick_proto::v1;
+use http::Request;
+use http::header::AUTHORIZATION;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tower::ServiceExt as _;
+
+use super::{Console, ConsoleError, PageResult};
+
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Clone)]
+pub(super) struct StaffCaller {
+    pub(super) console: Arc<Console>,
+    pub(super) login: StaffLogin,
+    pub(super) token: String,
+}
+
+/// Checks an id before it becomes a part of a path.
+pub(super) fn check_draft_id(id: &str) -> Result<&str, ConsoleError> {
+    let is_id = id.len() == 64 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+    is_id.then_some(id).ok_or(ConsoleError::NotFound("draft"))
+}
+
+impl StaffCaller {
+    async fn call<A: DeserializeOwned>(
+        &self,
+        head: http::request::Builder,
+        body: Body,
+    ) -> Result<A, ConsoleError> {
+        let head = head
+            .header(AUTHORIZATION, format!("Bearer {}", self.token))
+            .header("x-request-timeout-ms", "30000");
+        let request = head.body(body).map_err(|_| ConsoleError::Broken)?;
+        let Ok(response) = self.console.api.clone().oneshot(request).await;
+        let status = response.status();
+        let body = to_bytes(response.into_body(), ANSWER_BYTES_MAX)
+            .await
+            .map_err(|_| ConsoleError::Broken)?;
+        if status.is_success() {
+            return serde_json::from_slice(&body).map_err(|_| ConsoleError::Broken);
+        }
+        let failure: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let message = failure.pointer("/error/message").and_then(Value::as_str);
+        Err(message
+            .map_or(ConsoleError::Broken, |message| ConsoleError::Api(status, message.to_owned())))
+    }
+
+    /// Gets a path below `/v1/policies/`.
+    pub(super) async fn fetch<A: DeserializeOwned>(&self, path: &str) -> Result<A, ConsoleError> {
+        self.call(Request::get(format!("/v1/policies/{path}")), Body::empty()).await
+    }
+
+    pub(super) async fn send_statement(
+        &self,
+        path: &str,
+        signed: &v1::SignedRequest,
+    ) -> Result<Value, ConsoleError> {
+        self.call(Request::post(path), serde_json::json!(signed).to_string().into()).await
+    }
+
+    pub(super) async fn fetch_view(&self) -> Result<StaffView, ConsoleError> {
+        let status = self.fetch("status").await?;
+        // The router's law can be a second old. A person must see the change that the status calls active.
+        crate::lease::renew_lease(&self.console.router).await;
+        Ok(StaffView { law: self.console.read_law()?, status, login: self.login.clone() })
+    }
+
+    pub(super) async fn fetch_draft(&self, id: &str) -> Result<v1::PolicyDraft, ConsoleError> {
+        self.fetch(&format!("drafts/{}", check_draft_id(id)?)).await
+    }
+
+    /// Gets a version of a pack. The router's law lacks one that was withdrawn, but its draft still has the file.
+    pub(super) async fn fetch_pack(
+        &self,
+        view: &StaffView,
+        pack: &Jurisdiction,
+        version: u32,
+    ) -> Result<PackFile, ConsoleError> {
+        if let Some(file) = view.law.packs.find_pack(pack, Some(version)) {
+            return Ok(file.clone());
+        }
+        let mut own =
+            view.status.packs.iter().filter(|stored| stored.owner() == view.status.domain);
+        let stored = own.find(|stored| stored.pack == pack.as_str() && stored.version == version);
+        let source = match stored.and_then(|stored| stored.draft.as_ref()) {
+            Some(id) => self.fetch_draft(id).await?.source.unwrap_or_default(),
+            None => self.fetch::<v1::Policy>(&format!("{pack}?version={version}")).await?.source,
+        };
+        PackFile::parse(&source).map_err(|_| ConsoleError::NotFound("readable version"))
+    }
+
+    pub(super) async fn render(
+        &self,
+        page: impl FnOnce() -> String + Send + 'static,
+    ) -> PageResult {
+        self.console.staff_renderer.render(page).await
+    }
+}

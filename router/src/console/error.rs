@@ -1,0 +1,52 @@
+//! The reasons why the console shows a problem instead of a page. None holds a token.
+
+use axum::response::{Html, IntoResponse, Response};
+use bailiwick_net::token::LoginError;
+use bailiwick_pages::{SiteKind, render_problem};
+use bailiwick_proto::failure::Failure;
+use http::StatusCode;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConsoleError {
+    #[error("The console answers only its own pages. Open it at {0}/console.")]
+    ForeignSite(String),
+    #[error("This page belongs to an earlier login. Reload it.")]
+    StalePage,
+    #[error("There is no such {0}.")]
+    NotFound(&'static str),
+    #[error("The router reaches no node, so it does not know the law. Try again in a moment.")]
+    NoLease,
+    #[error("The request took too long. Reload the page before you repeat a step.")]
+    Timeout,
+    #[error("The login failed: {0}.")]
+    Login(#[from] LoginError),
+    #[error("`bailiwick dev` did not add this browser's key. Reload the page.")]
+    Enrolment,
+    #[error("The cluster says: {1}.")]
+    Api(StatusCode, String),
+    #[error("The router can't make this page.")]
+    Broken,
+}
+
+impl From<Failure> for ConsoleError {
+    fn from(failure: Failure) -> Self {
+        StatusCode::from_u16(failure.kind.http_status())
+            .map_or(Self::Broken, |status| Self::Api(status, failure.message))
+    }
+}
+
+impl IntoResponse for ConsoleError {
+    fn into_response(self) -> Response {
+        let status = match self {
+            Self::ForeignSite(_) | Self::StalePage => StatusCode::FORBIDDEN,
+            Self::NotFound(_) => StatusCode::NOT_FOUND,
+            Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
+            Self::Login(_) | Self::Enrolment => StatusCode::BAD_GATEWAY,
+            Self::Api(status, _) => status,
+            Self::Broken => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        let title = status.canonical_reason().unwrap_or("Error");
+        (status, Html(render_problem(SiteKind::Entrance, title, &self.to_string()))).into_response()
+    }
+}

@@ -1,0 +1,181 @@
+//! The beginning, the renewal and the end of a login.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Query, State};
+use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
+use bailiwick_ledger::sha256_hex;
+use bailiwick_net::token::{LoginClient, LoginError, TokenScope, VerifiedToken};
+use bailiwick_pages::console::{PageQuery, StaffLogin, render_login};
+use bailiwick_proto::failure::Failure;
+use http::header::{AUTHORIZATION, SET_COOKIE};
+use http::{HeaderMap, StatusCode};
+
+use super::guard::SESSION_COOKIE;
+use super::sessions::{SESSION_LIFETIME, SessionTokens, StaffSession, generate_secret};
+use super::{Console, ConsoleError, SharedConsole};
+
+pub(super) const CALLBACK_PATH: &str = "/console/callback";
+/// The cookie with the secret of an unfinished login, and the page that the person wants.
+const LOGIN_COOKIE: &str = "login";
+const LOGIN_TIME_MAX: Duration = Duration::from_secs(600);
+/// A token is renewed this long before its end.
+const RENEWAL_MARGIN_MS: i64 = 30_000;
+const TARGET_BYTES_MAX: usize = 1024;
+
+/// Returns `target` if it is a page of the console that fits into a cookie, or else the first page.
+pub(super) fn limit_target(target: &str) -> &str {
+    let is_plain =
+        target.chars().all(|letter| letter.is_ascii_alphanumeric() || "/?=&%+-_".contains(letter));
+    if is_plain && target.starts_with("/console/") && target.len() <= TARGET_BYTES_MAX {
+        target
+    } else {
+        "/console"
+    }
+}
+
+pub(super) async fn begin_login(
+    State(console): SharedConsole,
+    Query(query): Query<PageQuery>,
+) -> Result<impl IntoResponse, ConsoleError> {
+    let (secret, target) =
+        (generate_secret(), limit_target(query.get("next").map_or("", String::as_str)));
+    let provider_page = console.require_provider()?.begin_login(&secret).await?;
+    let cookie =
+        console.config.format_cookie(LOGIN_COOKIE, &format!("{secret}:{target}"), LOGIN_TIME_MAX);
+    Ok(([(SET_COOKIE, cookie)], Redirect::to(&provider_page)))
+}
+
+pub(super) async fn finish_login(
+    State(console): SharedConsole,
+    headers: HeaderMap,
+    Query(query): Query<PageQuery>,
+) -> impl IntoResponse {
+    let begun =
+        console.config.read_cookie(&headers, LOGIN_COOKIE).and_then(|value| value.split_once(':'));
+    let (secret, target) = begun.unzip();
+    let response = match console.redeem_code(secret, &query).await {
+        Ok(session) => {
+            console.enter_console(Arc::new(session), &headers, target.unwrap_or_default())
+        }
+        Err(error) => console.offer_login(&error.to_string(), target.unwrap_or_default()),
+    };
+    (
+        AppendHeaders([(
+            SET_COOKIE,
+            console.config.format_cookie(LOGIN_COOKIE, "", Duration::ZERO),
+        )]),
+        response,
+    )
+}
+
+pub(super) async fn log_out(
+    State(console): SharedConsole,
+    headers: HeaderMap,
+) -> impl IntoResponse {
+    console.end_session(&headers);
+    [(SET_COOKIE, console.config.format_cookie(SESSION_COOKIE, "", Duration::ZERO))]
+}
+
+impl Console {
+    fn require_provider(&self) -> Result<&LoginClient, ConsoleError> {
+        self.config.login.as_deref().ok_or(ConsoleError::NotFound("login provider"))
+    }
+
+    pub(super) fn offer_login(&self, message: &str, target: &str) -> Response {
+        let next =
+            String::from_iter(form_urlencoded::byte_serialize(limit_target(target).as_bytes()));
+        let provider =
+            self.config.login.iter().map(|_| (format!("/console/login?next={next}"), "Log in"));
+        let dev =
+            self.config.dev_site.iter().map(|site| (format!("{site}/staff"), "Choose a person"));
+        (
+            StatusCode::UNAUTHORIZED,
+            Html(render_login(message, &Vec::from_iter(provider.chain(dev)))),
+        )
+            .into_response()
+    }
+
+    async fn redeem_code(
+        &self,
+        secret: Option<&str>,
+        query: &PageQuery,
+    ) -> Result<StaffSession, ConsoleError> {
+        let (secret, state) = secret.zip(query.get("state")).ok_or(LoginError::ForeignLogin)?;
+        let error = query.get("error").map_or("no code", String::as_str);
+        let code = query
+            .get("code")
+            .ok_or_else(|| LoginError::Provider(format!("it refuses ({error:.40})")))?;
+        let (tokens, name) = self
+            .require_provider()?
+            .finish_login(secret, state, code, (self.router.clock)())
+            .await?;
+        let mut session = self.create_session(tokens.access_token, tokens.refresh_token).await?;
+        session.login.name = name.unwrap_or(session.login.name);
+        Ok(session)
+    }
+
+    /// Checks a token as the API does. Only a person who may read the law gets a session.
+    async fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
+        let header = format!("Bearer {token}").parse().ok().map(|value| (AUTHORIZATION, value));
+        self.router.tokens.fetch_missing_key(&HeaderMap::from_iter(header)).await;
+        let verified = self.router.tokens.verify(token, (self.router.clock)())?;
+        verified.require_scope(TokenScope::PolicyRead).map(|()| verified)
+    }
+
+    pub(super) async fn create_session(
+        &self,
+        access: String,
+        refresh: Option<String>,
+    ) -> Result<StaffSession, Failure> {
+        let VerifiedToken { issuer, subject, expires, .. } = self.verify_token(&access).await?;
+        let login = StaffLogin {
+            name: subject.as_str().to_owned(),
+            account: sha256_hex(format!("{}\n{}", issuer.as_str(), subject.as_str()).as_bytes()),
+            csrf_token: generate_secret(),
+            dev_site: None,
+        };
+        Ok(StaffSession { login, tokens: SessionTokens { access, expires, refresh }.into() })
+    }
+
+    /// Replaces the browser's session, and sends the browser to `target`.
+    pub(super) fn enter_console(
+        &self,
+        session: Arc<StaffSession>,
+        headers: &HeaderMap,
+        target: &str,
+    ) -> Response {
+        self.end_session(headers);
+        let cookie = self.config.format_cookie(
+            SESSION_COOKIE,
+            &self.sessions.insert(session),
+            SESSION_LIFETIME,
+        );
+        ([(SET_COOKIE, cookie)], Redirect::to(limit_target(target))).into_response()
+    }
+
+    fn end_session(&self, headers: &HeaderMap) {
+        if let Some(id) = self.config.read_cookie(headers, SESSION_COOKIE) {
+            self.sessions.remove(id);
+        }
+    }
+
+    /// Returns the session's access token, and renews it shortly before its end. A failed renewal is not repeated.
+    pub(super) async fn find_valid_token(&self, session: &StaffSession) -> Option<String> {
+        let mut tokens = session.tokens.lock().await;
+        if tokens.expires <= (self.router.clock)().plus_ms(RENEWAL_MARGIN_MS)
+            && let Some(refresh) = &tokens.refresh
+        {
+            match self.require_provider().ok()?.renew_tokens(refresh).await {
+                Ok(renewed) => {
+                    tokens.access = renewed.access_token;
+                    tokens.refresh = renewed.refresh_token.or(tokens.refresh.take());
+                }
+                Err(_) => tokens.refresh = None,
+            }
+        }
+        tokens.expires = self.verify_token(&tokens.access).await.ok()?.expires;
+        Some(tokens.access.clone())
+    }
+}

@@ -1,0 +1,120 @@
+//! The console for staff, on the admin port.
+//!
+//! It has no rights of its own. It calls the public API with the token of the person who is logged in, and passes on
+//! what that person's browser has signed. No key reaches the router.
+
+mod api;
+mod dev;
+mod error;
+mod guard;
+mod login;
+mod public_pages;
+mod sessions;
+mod settings;
+mod staff_pages;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::middleware::from_fn_with_state;
+use axum::response::{Html, Redirect};
+use axum::routing::{get, post};
+use bailiwick_core::limits::BODY_BYTES_MAX;
+use bailiwick_core::policy::{Suspension, SuspensionScope};
+use bailiwick_pages::console::LawView;
+use bailiwick_proto::v1;
+pub use settings::{ConsoleConfig, RawConsole};
+use tokio::sync::Semaphore;
+
+use self::error::ConsoleError;
+use self::sessions::SessionStore;
+use crate::state::RouterState;
+
+/// The state that all requests of the console share.
+struct Console {
+    config: ConsoleConfig,
+    router: Arc<RouterState>,
+    /// The routes of the public API.
+    api: Router,
+    sessions: SessionStore,
+    /// The sessions that wait behind a one-time link.
+    links: SessionStore,
+    staff_renderer: PageRenderer,
+    /// The public has its own, so that it can't keep staff waiting.
+    public_renderer: PageRenderer,
+}
+
+type SharedConsole = State<Arc<Console>>;
+type PageResult = Result<Html<String>, ConsoleError>;
+
+pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> Router {
+    let console = Arc::new(Console {
+        config,
+        router: Arc::clone(router),
+        api: crate::http_api::build_routes(router),
+        sessions: SessionStore::default(),
+        links: SessionStore::default(),
+        staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
+        public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
+    });
+    let mut private = staff_pages::build_routes().route("/console/logout", post(login::log_out));
+    let mut entrance = Router::new()
+        .route("/", get(Redirect::to("/console")))
+        .route("/console/login", get(login::begin_login))
+        .route(login::CALLBACK_PATH, get(login::finish_login));
+    if console.config.dev_site.is_some() {
+        private = private.route("/console/dev/keys", post(dev::enrol_key));
+        entrance = entrance
+            .route("/console/dev/links", post(dev::create_link))
+            .route("/console/dev/links/{code}", get(dev::follow_link));
+    }
+    let mut routes = private
+        .route_layer(from_fn_with_state(Arc::clone(&console), guard::require_login))
+        .merge(entrance)
+        .route_layer(from_fn_with_state(Arc::clone(&console), guard::require_own_site))
+        .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
+    if console.config.has_public_page {
+        routes = routes.merge(public_pages::build_routes());
+    }
+    crate::pages::build_site(routes.with_state(console))
+}
+
+impl Console {
+    /// Returns the law by which the nodes decide. Without a lease that law may be outdated, so none is shown.
+    fn read_law(&self) -> Result<LawView, ConsoleError> {
+        let view = self.router.cluster_view.current();
+        view.lease_left(tokio::time::Instant::now()).ok_or(ConsoleError::NoLease)?;
+        let rules: Vec<_> = view.suspensions.iter().filter_map(read_suspension).collect();
+        Ok(LawView {
+            packs: view.packs.with_suspensions(&rules),
+            suspensions: view.suspensions.to_vec(),
+            today: (self.router.clock)().utc_date().unwrap_or_default(),
+            location: self.router.config.location.clone(),
+        })
+    }
+}
+
+fn read_suspension(suspension: &v1::PolicySuspension) -> Option<Suspension> {
+    let scope = match &suspension.place {
+        Some(place) => SuspensionScope::Place(place.parse().ok()?),
+        None => SuspensionScope::Domain(suspension.domain.parse().ok()?),
+    };
+    Some(Suspension { scope, target: suspension.target.parse().ok()? })
+}
+
+/// Renders a few pages at a time, away from the threads that serve users. Comparing large packs takes a while.
+struct PageRenderer(Arc<Semaphore>);
+
+impl PageRenderer {
+    async fn render(&self, page: impl FnOnce() -> String + Send + 'static) -> PageResult {
+        let permit = Arc::clone(&self.0).acquire_owned().await;
+        let rendering = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            Html(page())
+        });
+        rendering.await.map_err(|_| ConsoleError::Broken)
+    }
+}

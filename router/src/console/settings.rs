@@ -1,0 +1,121 @@
+//! The section `[console]`. Without it, the admin port has only health and metrics.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bailiwick_net::secret;
+use bailiwick_net::token::{LoginClient, LoginSettings};
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+
+use super::login::CALLBACK_PATH;
+use crate::config::ConfigFault;
+
+const SCOPES: [&str; 4] = ["profile", "policy:read", "policy:write", "policy:approve"];
+
+/// The section as it is written. `docs/console.md` explains its keys.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RawConsole {
+    url: String,
+    issuer: Option<String>,
+    client_id: Option<String>,
+    client_secret_file: Option<PathBuf>,
+    scopes: Option<Vec<String>>,
+    parameters: BTreeMap<String, String>,
+    public_page: bool,
+    comment_url: Option<String>,
+    dev_site: Option<String>,
+}
+
+/// The checked settings of the console.
+#[derive(Clone)]
+pub struct ConsoleConfig {
+    /// The console's address, as browsers write it in `Origin`.
+    pub(super) origin: String,
+    pub(super) login: Option<Arc<LoginClient>>,
+    pub(super) has_public_page: bool,
+    pub(super) comment_url: Option<String>,
+    /// The address of `bailiwick dev`, which asks for one-time links and signs its people's browser keys.
+    pub(super) dev_site: Option<String>,
+}
+
+impl std::fmt::Debug for ConsoleConfig {
+    /// Omits the client's secret.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ConsoleConfig").field("origin", &self.origin).finish_non_exhaustive()
+    }
+}
+
+fn make_fault(key: &str, problem: impl ToString) -> ConfigFault {
+    ConfigFault { field: format!("console.{key}"), problem: problem.to_string() }
+}
+
+/// Parses an address at which browsers let a page sign.
+fn parse_origin(key: &str, text: &str) -> Result<String, ConfigFault> {
+    let is_usable = |url: &Url| {
+        let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+        (url.scheme() == "https" || url.scheme() == "http" && is_local) && url.path() == "/"
+    };
+    let origin =
+        Url::parse(text).ok().filter(is_usable).map(|url| url.origin().ascii_serialization());
+    origin.ok_or_else(|| {
+        make_fault(key, "write https://host without a path, or http:// for localhost")
+    })
+}
+
+impl TryFrom<&RawConsole> for ConsoleConfig {
+    type Error = ConfigFault;
+
+    fn try_from(raw: &RawConsole) -> Result<Self, ConfigFault> {
+        let origin = parse_origin("url", &raw.url)?;
+        let login =
+            raw.issuer.as_ref().map(|issuer| raw.build_login(issuer, &origin)).transpose()?;
+        let dev_site =
+            raw.dev_site.as_ref().map(|site| parse_origin("dev_site", site)).transpose()?;
+        if dev_site
+            .as_ref()
+            .is_some_and(|site| site.starts_with("https:") || origin.starts_with("https:"))
+        {
+            return Err(make_fault(
+                "dev_site",
+                "it is only for `bailiwick dev` on localhost; remove it",
+            ));
+        }
+        if login.is_none() && dev_site.is_none() && !raw.public_page {
+            return Err(make_fault("issuer", "name the OpenID provider of your staff"));
+        }
+        if raw
+            .comment_url
+            .as_ref()
+            .is_some_and(|url| !url.starts_with("https://") && !url.starts_with("mailto:"))
+        {
+            return Err(make_fault("comment_url", "it must begin with https:// or mailto:"));
+        }
+        Ok(Self {
+            origin,
+            login,
+            has_public_page: raw.public_page,
+            comment_url: raw.comment_url.clone(),
+            dev_site,
+        })
+    }
+}
+
+impl RawConsole {
+    fn build_login(&self, issuer: &str, origin: &str) -> Result<Arc<LoginClient>, ConfigFault> {
+        let secret = self.client_secret_file.as_deref().map(secret::read).transpose();
+        let secret = secret.map_err(|error| make_fault("client_secret_file", error))?;
+        let client = LoginClient::new(LoginSettings {
+            issuer: issuer.to_owned(),
+            client_id: self.client_id.as_deref().unwrap_or("bailiwick-console").to_owned(),
+            client_secret: secret
+                .map(|bytes| String::from_utf8_lossy(bytes.expose()).trim().to_owned()),
+            redirect_url: format!("{origin}{CALLBACK_PATH}"),
+            scopes: self.scopes.clone().unwrap_or_else(|| SCOPES.map(str::to_owned).into()),
+            parameters: self.parameters.clone(),
+        });
+        client.map(Arc::new).map_err(|error| make_fault("issuer", error))
+    }
+}

@@ -1,0 +1,188 @@
+// Three people change the law by clicks, against a real cluster.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+
+import { request } from "playwright-core";
+
+import { auditPage, launchBrowser, openPage } from "./browser.js";
+import { createFolder, runDev, startCluster } from "./cluster.js";
+
+const RULE = '\n[[rules]]\nat_most = "explicit_only"\nbasis = "opt_in"\ncite = "Order <b>7</b>, § 3"\nstatus = "firm"\n';
+const folder = createFolder();
+const lastChecks = [];
+let cluster, browser, origin, token, revision, ada, ben, cleo;
+
+before(async () => {
+  cluster = await startCluster(folder, "--data", "none", "--policy-wait", "2");
+  browser = await launchBrowser();
+  ada = await logIn(cluster.output.match(/^console: (\S+)/m)[1]);
+  ben = await logIn(runDev(folder, "console", "--as", "ben").stdout);
+  cleo = await logIn(runDev(folder, "console", "--as", "cleo").stdout);
+  for (const page of [ada, ben, cleo]) {
+    page.on("dialog", (dialog) => dialog.accept());
+    await see(page, "#signer", "Signs as");
+  }
+  origin = new URL(ada.url()).origin;
+  token = runDev(folder, "token", "--sub", "lena").stdout.trim();
+  ({ revision } = await callAsUser("PUT", "/v1/me/consent", { consent: "granted" }));
+});
+after(() => Promise.all([browser?.close(), cluster?.stop()]));
+
+const see = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
+const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
+const audit = (page, name) => auditPage(page, `console-${name}`, true);
+
+/** Opens the console by a one-time link, in a browser profile of its own. */
+async function logIn(link) {
+  const client = await request.newContext();
+  const url = (await client.get(link.trim())).url();
+  return openPage({ after: (check) => lastChecks.push(check) }, browser, url, { storageState: await client.storageState() });
+}
+
+async function callAsUser(method, path, body) {
+  const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "20000" };
+  return (await fetch(cluster.edge + path, { method, headers, body: JSON.stringify(body) })).json();
+}
+
+async function follow(page, name) {
+  await page.getByRole("link", { name, exact: true }).click();
+  await page.waitForLoadState();
+}
+
+/** Presses a button that signs, and waits for the next page. */
+async function sign(page, name, state) {
+  await Promise.all([page.waitForEvent("load"), press(page, name)]);
+  if (state) await see(page, ".state", state);
+}
+
+async function assertVariant(variant) {
+  assert.equal((await callAsUser("POST", "/v1/recommendations", { revision })).decision.variant, variant);
+}
+
+async function passLoosening(summary, button) {
+  await ada.locator("summary", { hasText: summary }).click();
+  await ada.getByLabel("Reason").fill("The court set the order aside.");
+  await ada.getByLabel("Citation").fill("Case 12/26");
+  await sign(ada, button, "draft");
+  await sign(ada, "Submit for approval", "submitted");
+  for (const [page, state] of [[ben, "submitted"], [cleo, "approved"]]) {
+    await page.goto(ada.url());
+    await sign(page, "Sign the approval", state);
+  }
+  await sign(cleo, "Activate", "active");
+}
+
+test("a pack is checked while typing, and drafted", async () => {
+  await assertVariant("profile_std");
+  await audit(ada, "places");
+  await press(ada, "Adult who consents");
+  await follow(ada, "Germany: Profile");
+  await follow(ada, "New version");
+  const source = await ada.inputValue("#source");
+  await ada.fill("#source", source + RULE.replace("explicit_only", "explicit"));
+  await press(ada, "Line 12");
+  assert.equal(await ada.evaluate(() => getSelection().toString()), 'at_most = "explicit"');
+  await ada.fill("#source", source + RULE);
+  await ada.reload();
+  await see(ada, "#check", "A tightening");
+  await audit(ada, "editor");
+  await sign(ada, "Sign the draft", "draft");
+  await ada.getByLabel("Open it for public comment").check();
+  await sign(ada, "Submit for approval", "submitted");
+  await see(ada, "output", "Another person");
+});
+
+test("the public sees the draft, and no person", async (t) => {
+  const page = await openPage(t, browser, `${origin}/law`);
+  const link = page.getByRole("link", { name: "EU-DE version 3" });
+  for (let tries = 0; tries < 50 && !(await link.count()); tries++) await page.reload();
+  for (const [name, path] of [["law", "/law"], ["draft", await link.getAttribute("href")], ["pack", "/law/US-NY"]]) {
+    await page.goto(origin + path);
+    assert.doesNotMatch(await page.content(), /\bada\b/);
+    await audit(page, `public-${name}`);
+  }
+});
+
+test("a colleague sees the effect, approves and starts it", async () => {
+  await follow(ben, "Drafts");
+  await audit(ben, "drafts");
+  await follow(ben, "EU-DE version 3");
+  await see(ben, "#effect tbody", "explicit_only");
+  await see(ben, "cite", "<b>7</b>");
+  await audit(ben, "draft");
+  await sign(ben, "Sign the approval", "approved");
+  await sign(ben, "Activate", "active");
+  await assertVariant("explicit_only");
+});
+
+test("try it follows the new law in eight steps", async () => {
+  await follow(ben, "Try it");
+  await see(ben, "#variant", "explicit_only");
+  await ben.getByLabel("Place of the request").selectOption("US-NY");
+  await ben.selectOption("[name=consent]", "refused");
+  await see(ben, "#variant", "contextual");
+  assert.equal(await ben.locator(".timeline > li").count(), 8);
+  await audit(ben, "try");
+  assert.match(await (await fetch(cluster.shop)).text(), /Order &lt;b&gt;7/, "the shop cites the new rule");
+});
+
+test("the version is taken back, and can still be read", async () => {
+  await follow(ada, "Open the pack");
+  await audit(ada, "pack");
+  await follow(ada, "Compare");
+  await see(ada, "ins", "explicit_only");
+  await passLoosening("Withdraw this version", "Draft the withdrawal");
+  await assertVariant("profile_std");
+  await follow(cleo, "Open the pack");
+  await follow(cleo, "Version 3");
+  await see(cleo, ".intro", "withdrawn");
+});
+
+test("one person suspends, and three lift it", async () => {
+  await follow(ada, "Suspend");
+  await ada.getByLabel("Why").fill("Complaint 2041 is being examined.");
+  await sign(ada, "Suspend now", "active");
+  await assertVariant("contextual");
+  await audit(ada, "suspensions");
+  await follow(ben, "Try it");
+  await see(ben, "#answer", "a suspension takes away");
+  await passLoosening("Lift it", "Draft the lifting");
+  await assertVariant("profile_std");
+  await follow(ada, "Log");
+  await audit(ada, "log");
+});
+
+test("a key stays in its browser, and can be added and revoked", async () => {
+  await follow(ada, "Keys");
+  const isExtractable = await ada.evaluate(async () => {
+    const { account } = JSON.parse(document.querySelector("#session").dataset.session);
+    return (await (await import("/assets/signing.js")).openKey(account)).privateKey.extractable;
+  });
+  assert.equal(isExtractable, false);
+  await audit(ada, "keys");
+  await ada.getByLabel("Public key").fill(btoa("k".repeat(32)));
+  await ada.getByLabel("Handle").fill("Zoë");
+  await press(ada, "Sign the key");
+  await see(ada, "output", "a handle has");
+  await ada.getByLabel("Handle").fill("zoe");
+  await sign(ada, "Sign the key");
+  await press(ada.getByRole("row", { name: /^zoe/ }), "Revoke");
+  await see(ada, ".state", "revoked");
+});
+
+test("the shop leads to the console, people switch and leave, and a link works once", async () => {
+  const page = await browser.newPage();
+  await page.goto(cluster.shop);
+  await follow(page, "Console");
+  await audit(page, "staff");
+  await follow(page, "Dan");
+  await follow(page, "Switch person");
+  await follow(page, "Erin");
+  await see(page, "#signer", "Signs as erin");
+  await sign(page, "Log out");
+  await audit(page, "login");
+  assert.equal((await page.goto(cluster.output.match(/^console: (\S+)/m)[1])).status(), 401);
+});
+
+test("no script threw, and no page asked another host", () => Promise.all(lastChecks.map((check) => check())));
