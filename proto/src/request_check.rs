@@ -51,7 +51,7 @@ const ANY_STAFF: AccessRule =
 const OPERATE_CLUSTER: AccessRule = AccessRule::Scoped(&[TokenScope::ClusterAdmin]);
 
 /// The rule of each method of `bailiwick.v1`.
-pub const ACCESS_RULES: [(&str, AccessRule); 33] = [
+pub const ACCESS_RULES: [(&str, AccessRule); 34] = [
     ("Recommendations/Recommend", AccessRule::Open(TokenScope::Recommend)),
     ("Events/Record", AccessRule::Scoped(&[TokenScope::Events])),
     ("Imports/Events", IMPORT_EVENTS),
@@ -63,6 +63,7 @@ pub const ACCESS_RULES: [(&str, AccessRule); 33] = [
     ("Person/Export", USER_CONTROLS),
     ("Person/Erase", USER_CONTROLS),
     ("Person/GetErasure", USER_CONTROLS),
+    ("Person/ExportLocal", USER_CONTROLS),
     ("Items/Put", CHANGE_CATALOG),
     ("Items/Get", AccessRule::Token),
     ("Items/Patch", CHANGE_CATALOG),
@@ -159,7 +160,6 @@ checked_requests! {
     PutConsentRequest: |r| validate::validate_consent(r).map(drop);
     GetInterestsRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
-    ExportRequest: |_| Ok(());
     EraseRequest: |_| Ok(());
     GetErasureRequest: |r| validate::parse_erasure_id(&r.id).map(drop);
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
@@ -187,6 +187,16 @@ impl CheckedRequest for v1::RecommendRequest {
 
     fn version_needed(&self) -> CallVersion {
         if matches!(self.purpose(), "" | "feed") { CallVersion::FIRST } else { CallVersion::THIRD }
+    }
+}
+
+impl CheckedRequest for v1::ExportRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::parse_decisions_before(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if self.page().is_empty() { CallVersion::FIRST } else { CallVersion::THIRD }
     }
 }
 

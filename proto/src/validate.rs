@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use bailiwick_core::ids::{IdError, ItemId, Jurisdiction};
+use bailiwick_core::ids::{IdError, ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
     Consent, ListPurpose, LocalHour, ParseEnumError, PersonalizationToggle, SensitiveConsent,
@@ -327,3 +327,11 @@ fn parse_enum<T: FromStr<Err = ParseEnumError>>(path: &str, text: &str) -> Valid
 
 #[cfg(test)]
 mod tests;
+
+/// Reads the time before which an export lists decisions.
+///
+/// # Errors
+/// A [`Failure`] that names the field.
+pub fn parse_decisions_before(request: &v1::ExportRequest) -> ValidationResult<Option<UnixMillis>> {
+    time::parse_time("decisions_before", request.decisions_before.as_deref())
+}

@@ -37,6 +37,8 @@ pub enum Operation {
     Erase,
     /// Reading the progress of an erasure.
     GetErasure,
+    /// Exporting the user's data in this router's domain.
+    ExportLocal,
     /// Uploading items.
     PutItems,
     /// Reading one item.
@@ -98,7 +100,7 @@ pub(crate) enum RouteClass {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::Recommend,
         Self::RecordEvents,
         Self::ImportEvents,
@@ -110,6 +112,7 @@ impl Operation {
         Self::Export,
         Self::Erase,
         Self::GetErasure,
+        Self::ExportLocal,
         Self::PutItems,
         Self::GetItem,
         Self::PatchItem,
@@ -157,6 +160,9 @@ impl Operation {
             Self::Export => (M::GET, "/v1/me/export", "Person/Export", "export"),
             Self::Erase => (M::DELETE, "/v1/me", "Person/Erase", "erase"),
             Self::GetErasure => (M::GET, "/v1/erasures/{id}", "Person/GetErasure", "get_erasure"),
+            Self::ExportLocal => {
+                (M::GET, "/v1/me/export/local", "Person/ExportLocal", "export_local")
+            }
             Self::PutItems => (M::PUT, "/v1/items", "Items/Put", "put_items"),
             Self::GetItem => (M::GET, "/v1/items/{item}", "Items/Get", "get_item"),
             Self::PatchItem => (M::PATCH, "/v1/items/{item}", "Items/Patch", "patch_item"),
@@ -279,6 +285,7 @@ impl Operation {
             Self::GetConsent | Self::PutConsent => reference_schema::<v1::Consent>(schemas),
             Self::GetInterests | Self::PutInterests => reference_schema::<v1::Interests>(schemas),
             Self::Export => reference_schema::<v1::ExportResponse>(schemas),
+            Self::ExportLocal => reference_schema::<v1::ExportResponse>(schemas),
             Self::Erase => reference_schema::<v1::ErasureReceipt>(schemas),
             Self::GetErasure => reference_schema::<v1::Erasure>(schemas),
             Self::PutItems => reference_schema::<v1::PutItemsResponse>(schemas),
@@ -345,6 +352,7 @@ impl Operation {
     pub(crate) fn query_parameters(self) -> &'static [&'static str] {
         match self {
             Self::GetConsent | Self::GetInterests => &["revision"],
+            Self::Export | Self::ExportLocal => &["decisions_before"],
             Self::GetPolicy => &["version"],
             Self::Law(LawOperation::Log) => &["after"],
             Self::Law(LawOperation::GetEffect) => &["days"],
@@ -362,6 +370,7 @@ impl Operation {
             Self::PutItems
             | Self::ImportEvents
             | Self::Export
+            | Self::ExportLocal
             | Self::Law(LawOperation::GetEffect) => default.max(Duration::from_secs(30)),
             // The leader of the control group may be far away, and all nodes report the model that they use.
             Self::StartLearning | Self::LearningStatus | Self::RollBackModel | Self::Law(_) => {

@@ -208,6 +208,13 @@ impl Person for GrpcApi {
         self.forward(request).await
     }
 
+    async fn export_local(
+        &self,
+        request: Request<v1::ExportRequest>,
+    ) -> GrpcResult<v1::ExportResponse> {
+        self.forward(request).await
+    }
+
     async fn erase(&self, request: Request<v1::EraseRequest>) -> GrpcResult<v1::ErasureReceipt> {
         self.forward(request).await
     }

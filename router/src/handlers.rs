@@ -2,6 +2,8 @@
 //!
 //! Most endpoints only [forward](RouterState::forward) their request to a node.
 
+mod export;
+
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -29,7 +31,7 @@ type HttpResult = Result<Response<Body>, HttpFailure>;
 impl RouterState {
     /// Answers an HTTP request. Uploads have a handler of their own, since their body is a stream.
     pub(crate) async fn answer_http(
-        &self,
+        self: &Arc<Self>,
         admitted: &AdmittedRequest,
         input: HttpInput,
     ) -> HttpResult {
@@ -62,7 +64,7 @@ impl RouterState {
             Operation::PutInterests => {
                 forward!(input.parse_body::<v1::PutInterestsRequest>()? => Interests)
             }
-            Operation::Export => forward!(v1::ExportRequest {} => ExportResponse),
+            Operation::Export | Operation::ExportLocal => self.stream_export(admitted, input).await,
             Operation::Erase => {
                 build_erasure_response(&self.forward(admitted, &v1::EraseRequest {}).await?)
             }

@@ -120,7 +120,7 @@ fn build_rejection(operation: Operation, failure: Failure, has_token: bool) -> H
 type HttpResult = Result<Response<Body>, HttpFailure>;
 
 async fn dispatch_operation(
-    state: &RouterState,
+    state: &Arc<RouterState>,
     admitted: &AdmittedRequest,
     parts: &mut Parts,
     body: Body,

@@ -211,9 +211,9 @@ impl RouterState {
         admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
         let (up, edges) =
             (view.reachable_domains(), view.edge_urls.keys().cloned().collect::<BTreeSet<_>>());
-        // Only its own nodes sign for a domain.
+        // Only its own nodes sign for a domain, or export its data.
         let processors = match admitted.operation {
-            Operation::Law(_) => Vec::new(),
+            Operation::Law(_) | Operation::ExportLocal => Vec::new(),
             _ => list_processor_domains(&view, &law, class),
         };
         let places = RoutingContext {

@@ -145,3 +145,32 @@ async fn an_import_overrides_no_refusal_no_erasure_and_no_border() {
     assert_eq!(call(&importer, route, &rows).await["linked"], 0);
     assert_eq!(send(&log_in("ops", "FR", "us"), route, "").await.0, 307);
 }
+
+#[tokio::test]
+async fn a_long_export_has_all_events_in_order_and_the_decisions() {
+    let bea = log_in("bea", "US-CA", "us");
+    // With ids this long, the events fill more than one page.
+    let id = |number: usize| format!("{number:0128}");
+    let mut retries = 0;
+    for batch in 0..92_usize {
+        let event = |n: usize| json!({"id": id(batch * 250 + n), "item": id(0), "kind": "impression", "log_id": id(0).repeat(2), "at": "2026-01-01"});
+        let events = [json!({"events": Vec::from_iter((0..250).map(event))})];
+        while send(&bea, "POST /v1/events", events[0].to_string()).await.0 != 200 {
+            retries += 1;
+            assert!(retries < 50, "the events are not stored");
+        }
+    }
+    let slate = call(&bea, "POST /v1/recommendations", &[]).await;
+    let export = call(&bea, "GET /v1/me/export", &[]).await;
+    let ids =
+        export["events"].as_array().unwrap().iter().map(|event| event["id"].as_str().unwrap());
+    assert!(ids.eq((0..23_000).map(id)));
+    let decisions = export["decisions"].as_array().unwrap();
+    assert!(
+        decisions.len() > 92
+            && decisions.iter().any(|found| found["log_id"] == slate["decision"]["log_id"])
+    );
+    assert_eq!((&export["missing_nodes"], export.get("next_page")), (&json!([]), None));
+    let other = call(&log_in("not-bea", "US-CA", "us"), "GET /v1/me/export", &[]).await;
+    assert_eq!(other["decisions"], json!([]));
+}

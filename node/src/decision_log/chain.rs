@@ -13,15 +13,15 @@ use super::FORMAT;
 
 pub(super) const FILE_HEADER: &[u8] = b"bailiwick decisions 1\n";
 const HASH_BYTES: usize = 32;
-const LENGTH_BYTES: usize = 4;
+pub(super) const LENGTH_BYTES: usize = 4;
 /// The most bytes of one record. The longest ones list what chance brought into a slate: up to
 /// [`limits::SLATE_ITEMS_MAX`] items, each with its id.
-const RECORD_BYTES_MAX: usize = 1 << 20;
+pub(super) const RECORD_BYTES_MAX: usize = 1 << 20;
 const _: () = assert!(
     RECORD_BYTES_MAX > 2 * limits::SLATE_ITEMS_MAX as usize * (limits::ITEM_ID_BYTES_MAX + 32)
 );
 /// The flag in a record's length which says that everything before the record was synced.
-const SYNCED_FLAG: u32 = 1 << 31;
+pub(super) const SYNCED_FLAG: u32 = 1 << 31;
 
 pub(super) type ChainHash = [u8; HASH_BYTES];
 

@@ -17,6 +17,7 @@
 
 pub mod chain;
 mod replay;
+mod search;
 mod writer;
 
 use std::path::Path;
@@ -32,6 +33,7 @@ use tokio::sync::mpsc;
 use self::chain::ChainError;
 
 pub use self::replay::record_to_input;
+pub(crate) use self::search::{FOUND_RECORDS_MAX, find_decisions};
 pub use self::writer::DecisionLogWriter;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
@@ -66,6 +68,17 @@ impl DecisionLog {
             BlockingExecutor::Inline => Self::Inline(Mutex::new(writer)),
             BlockingExecutor::Pool => Self::Queued(start_writer(writer, tasks)),
         })
+    }
+
+    /// Waits briefly until the writer has taken the queue, so that a search finds the latest decisions.
+    pub(crate) async fn wait_for_queue(&self) {
+        let Self::Queued(queue) = self else { return };
+        for _ in 0..10 {
+            if queue.capacity() == queue.max_capacity() {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(25)).await;
+        }
     }
 
     /// Writes a record.

@@ -11,19 +11,18 @@ use bailiwick_proto::peer::{
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use prost::Message as _;
 
 use super::remote_domain::{
-    ERASURE_METHOD_ID, LEDGER_HEAD_METHOD_ID, RECEIPT_METHOD_ID, REPLAY_METHOD_ID,
-    SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID, STATUS_METHOD_ID,
+    DECISIONS_METHOD_ID, ERASURE_METHOD_ID, LEDGER_HEAD_METHOD_ID, RECEIPT_METHOD_ID,
+    REPLAY_METHOD_ID, SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID, STATUS_METHOD_ID,
 };
 use super::{ClusterService, ErasureService, LawService, UserService};
 use crate::cluster::PeerServices;
 use crate::index_sync::{GENERATION_METHOD_ID, IndexSync};
 use crate::learning::{self, FederatedLearning};
 
-fn invalid_failure(error: &prost::DecodeError) -> Failure {
-    Failure::new(ErrorKind::Invalid, error.to_string())
+fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
+    M::decode(body).map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))
 }
 
 /// Answers all calls from other nodes except those of Raft.
@@ -45,32 +44,35 @@ impl PeerCallHandler {
     ) -> Result<RpcReply, Failure> {
         match number {
             RECEIPT_METHOD_ID => {
-                let request = ReceiptRequest::decode(body).map_err(|e| invalid_failure(&e))?;
+                let request: ReceiptRequest = decode_call(body)?;
                 let receipt = self.users.receipt_for_token(&request.token).await?;
                 Ok(RpcReply::exported(&ReceiptAnswer { receipt }))
             }
             SLICE_METHOD_ID => {
-                let notice = SliceNotice::decode(body).map_err(|e| invalid_failure(&e))?;
+                let notice: SliceNotice = decode_call(body)?;
                 // The domain is the one in the sender's certificate, not one that it names.
                 self.users.record_visitor_slice(&notice.token, from.domain()).await?;
                 Ok(RpcReply::exported(&SliceNoticeAnswer {}))
             }
             ERASURE_METHOD_ID => {
-                let request = ErasureRequest::decode(body).map_err(|e| invalid_failure(&e))?;
+                let request: ErasureRequest = decode_call(body)?;
                 Ok(RpcReply::exported(&self.erasures.local_erasure_status(&request)?))
             }
             SLICE_ERASURE_METHOD_ID => {
-                let request = SliceErasureRequest::decode(body).map_err(|e| invalid_failure(&e))?;
+                let request: SliceErasureRequest = decode_call(body)?;
                 self.erasures.erase_slice(from, &request).await?;
                 Ok(RpcReply::exported(&SliceErasureAnswer {}))
             }
             LEDGER_HEAD_METHOD_ID => {
-                let wanted = LedgerHead::decode(body).map_err(|e| invalid_failure(&e))?;
+                let wanted: LedgerHead = decode_call(body)?;
                 Ok(RpcReply::exported(&self.law.rollout.wait_for_position(wanted.position).await))
             }
             REPLAY_METHOD_ID => {
-                let request = ReplayRequest::decode(body).map_err(|e| invalid_failure(&e))?;
+                let request: ReplayRequest = decode_call(body)?;
                 self.law.replay_for_peer(from, &request).await
+            }
+            DECISIONS_METHOD_ID => {
+                self.users.decisions.search_for_peer(from, decode_call(body)?).await
             }
             STATUS_METHOD_ID => Ok(RpcReply::exported(&self.cluster.local_status())),
             other => {

@@ -27,6 +27,8 @@ pub(super) const SLICE_ERASURE_METHOD_ID: u8 = 13;
 pub(super) const LEDGER_HEAD_METHOD_ID: u8 = 14;
 /// Replays a node's decision log with a draft.
 pub(super) const REPLAY_METHOD_ID: u8 = 15;
+/// Searches a node's decision log for one user.
+pub(super) const DECISIONS_METHOD_ID: u8 = 16;
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
@@ -95,7 +97,7 @@ impl RemoteDomainClient {
     }
 
     /// Returns the nodes of a domain, connected ones first.
-    fn domain_nodes(&self, domain: &DomainId) -> Vec<NodeId> {
+    pub(super) fn domain_nodes(&self, domain: &DomainId) -> Vec<NodeId> {
         let view = self.control.view();
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
         let mut nodes: Vec<NodeId> = nodes.map(|node| node.site.node_id()).collect();

@@ -32,7 +32,7 @@ use super::{
 };
 
 /// Bytes of the longest message.
-const MESSAGE_BYTES_MAX: usize = 16 << 20;
+pub(super) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 

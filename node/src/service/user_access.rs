@@ -79,6 +79,11 @@ impl UserAccess {
                 return Err(no_home_domain());
             }
         }
+        self.locate_user(caller)
+    }
+
+    /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
+    pub(super) fn locate_user(&self, caller: &VerifiedCaller) -> Result<LocalUser<'_>, Failure> {
         let (issuer, subject) = caller.user_identity().ok_or_else(no_home_domain)?;
         let key = self.shards.user_key(issuer, subject);
         Ok(LocalUser { key, shard: self.shards.shard_of(&key)? })

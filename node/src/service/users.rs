@@ -14,10 +14,10 @@ use tonic::{Request, Response};
 use super::caller::VerifiedCaller;
 use super::routes::RpcResult;
 use super::user_access::LocalUser;
-use super::{ErasureService, RevisionTracker, ServiceContext, UserAccess};
-use crate::users::{
-    self, CommandTime, ConsentPatch, ConsentState, DeclaredInterests, StoredRequestFacts, UserEvent,
+use super::{
+    DecisionFinder, ErasureService, RevisionTracker, ScanQueue, ServiceContext, UserAccess,
 };
+use crate::users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
 
 /// Serves the user's own controls.
 pub struct UserService {
@@ -25,6 +25,8 @@ pub struct UserService {
     pub(crate) users: Arc<UserAccess>,
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) erasures: Arc<ErasureService>,
+    pub(crate) decisions: DecisionFinder,
+    pub(crate) event_scans: ScanQueue,
 }
 
 #[tonic::async_trait]
@@ -56,8 +58,21 @@ impl Person for UserService {
     }
 
     async fn export(&self, request: Request<v1::ExportRequest>) -> RpcResult<v1::ExportResponse> {
-        let (caller, _) = self.context.accept(request)?;
-        Ok(Response::new(self.export_user_data(&caller).await?))
+        let (caller, request) = self.context.accept(request)?;
+        let user = self.users.require_local_user(&caller)?;
+        Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
+    }
+
+    async fn export_local(
+        &self,
+        request: Request<v1::ExportRequest>,
+    ) -> RpcResult<v1::ExportResponse> {
+        let (caller, request) = self.context.accept_for_method("Person/ExportLocal", request)?;
+        let user = self.users.locate_user(&caller)?;
+        let mut export = self.export_user_data(&caller, &user, &request).await?;
+        // Only home vouches for a consent.
+        export.consent.iter_mut().for_each(|consent| consent.receipt = None);
+        Ok(Response::new(export))
     }
 
     async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
@@ -112,7 +127,7 @@ impl UserService {
         Ok(self.consent_to_proto(caller, &user, &consent, Some(committed.log_index)))
     }
 
-    fn consent_to_proto(
+    pub(super) fn consent_to_proto(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser<'_>,
@@ -169,30 +184,6 @@ impl UserService {
         Ok(interests_to_proto(interests, revision))
     }
 
-    async fn export_user_data(
-        &self,
-        caller: &VerifiedCaller,
-    ) -> Result<v1::ExportResponse, Failure> {
-        let user = self.users.require_local_user(caller)?;
-        self.users.ensure_fresh(&user).await?;
-        let shard = user.shard;
-        let record = shard.read_user(&user.key)?;
-        let record = self.context.open_local(&record)?;
-        let events = users::read::read_events(shard.group.reader(), &shard.cipher, &user.key)?;
-        let events = self.context.open_local(&events)?;
-        let facts =
-            users::read::read_request_facts(shard.group.reader(), &shard.cipher, &user.key)?;
-        let facts = facts.as_ref().map(|facts| self.context.open_local(facts)).transpose()?;
-        Ok(v1::ExportResponse {
-            consent: Some(self.consent_to_proto(caller, &user, &record.consent, None)),
-            interests: Some(interests_to_proto(record.interests.clone(), None)),
-            events: events.iter().map(event_to_proto).collect(),
-            blocked: record.blocked_items.iter().map(|block| block.item.to_string()).collect(),
-            visitor_slices: record.slices.iter().map(DomainId::to_string).collect(),
-            facts: facts.map(facts_to_proto),
-        })
-    }
-
     /// Signs a consent receipt for a node of another domain, which shows the user's own token.
     pub(super) async fn receipt_for_token(&self, token: &str) -> Result<String, Failure> {
         let caller = self.context.caller_from_token(token)?;
@@ -230,34 +221,15 @@ fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result
     Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, words) })
 }
 
-fn interests_to_proto(interests: DeclaredInterests, revision: Option<String>) -> v1::Interests {
+pub(super) fn interests_to_proto(
+    interests: DeclaredInterests,
+    revision: Option<String>,
+) -> v1::Interests {
     v1::Interests {
         categories: interests.categories,
         creators: interests.creators,
         languages: interests.languages,
         revision,
-    }
-}
-
-fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
-    v1::AppFacts {
-        home: facts.home.to_string(),
-        service: facts.service.to_string(),
-        age_band: facts.age_band.to_string(),
-        age_assurance: facts.age_assurance.to_string(),
-        gpc: facts.gpc == bailiwick_core::policy::GlobalPrivacyControl::Sent,
-    }
-}
-
-fn event_to_proto(event: &UserEvent) -> v1::Event {
-    v1::Event {
-        id: event.id.as_str().to_owned(),
-        item: event.item.to_string(),
-        kind: event.kind.as_str().to_owned(),
-        value: event.value,
-        at: time_to_rfc3339(event.at),
-        log_id: event.log_id.clone(),
-        position: event.position,
     }
 }
 

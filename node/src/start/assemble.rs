@@ -29,10 +29,10 @@ use crate::policy::PolicyResolver;
 use crate::recommend::PopularityCache;
 use crate::revision::RevisionKeys;
 use crate::service::{
-    CatalogService, ClusterService, ErasureService, EventService, ImportService, LawRollout,
-    LawService, NodeServices, RecommendService, RemoteDomainClient, RevisionTracker,
-    ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess, UserService,
-    UserShard, UserShards,
+    CatalogService, ClusterService, DecisionFinder, ErasureService, EventService, ImportService,
+    LawRollout, LawService, NodeServices, RecommendService, RemoteDomainClient, RevisionTracker,
+    ScanQueue, ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess,
+    UserService, UserShard, UserShards,
 };
 use crate::users::{ClockMonitor, CommandBuilder, ItemPopularity, RowCipher};
 
@@ -132,12 +132,27 @@ impl NodeComponents {
                 users: users(),
                 revisions: revisions(),
                 erasures: Arc::clone(&erasures),
+                decisions: self.build_decision_finder(config, offload),
+                event_scans: ScanQueue::new(offload),
             }),
             erasures,
             items,
             cluster: Arc::new(self.build_cluster_service()),
             law: Arc::new(self.build_law_service(config, offload)),
             training: Arc::new(self.build_training_service()),
+        }
+    }
+
+    fn build_decision_finder(
+        &self,
+        config: &NodeConfig,
+        offload: BlockingExecutor,
+    ) -> DecisionFinder {
+        DecisionFinder {
+            users: Arc::clone(&self.users),
+            mesh: Arc::clone(&self.mesh),
+            dir: config.data_dir.join(DECISIONS_DIR),
+            scans: ScanQueue::new(offload),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Functions that read a user's rows from the local replica. Their results are pinned to the domain.
 
+mod event_pages;
+
 use std::ops::Bound;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -7,17 +9,18 @@ use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, ConsentRow, ErasedLearning, ErasureRow, EventRow, FactsRow, InterestsRow,
-    ProfileRow, SaltRow, SlicesRow, WrappedKey,
+    self, BlocksRow, ConsentRow, ErasedLearning, ErasureRow, FactsRow, InterestsRow, ProfileRow,
+    SaltRow, SlicesRow, WrappedKey,
 };
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 
+pub use self::event_pages::{EventPage, EventReader, TimePosition};
 use super::command::CommandBuildError;
 use super::consent::{ConsentState, DeclaredInterests};
 use super::erase::erasure_row_key;
-use super::event::{EventKind, UserEvent};
+use super::event::EventKind;
 use super::facts::StoredRequestFacts;
 use super::outcome::CommandRefusal;
 use super::schema::{UsersRowKind, VersionedRow};
@@ -219,23 +222,15 @@ pub fn read_consent(
 }
 
 /// Reads all stored events of the user, oldest first.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn read_events(
+#[cfg(test)]
+pub(super) fn read_events(
     reader: &StateReader,
     cipher: &RowCipher,
     user: &UserKey,
-) -> Result<Pinned<Vec<UserEvent>>, UserReadError> {
-    let mut found = Vec::new();
-    if let Some(rows) = UserRows::open(reader, cipher, user)? {
-        for (key, value) in rows.read_rows(UsersRowKind::Event)? {
-            found
-                .push(UserEvent::from_row(&cipher.open_row::<EventRow>(&rows.key, &key, &value)?)?);
-        }
-    }
-    found.sort_by(|a, b| (a.at, a.id.as_str()).cmp(&(b.at, b.id.as_str())));
-    Ok(Pinned::new(cipher.home().clone(), found))
+) -> Result<Pinned<Vec<super::UserEvent>>, UserReadError> {
+    Ok(EventReader::open(reader, cipher, user)?
+        .read_by_time(None, usize::MAX)?
+        .map(|page| page.events))
 }
 
 /// Checks that the user may store more events. The number of stored events is estimated.

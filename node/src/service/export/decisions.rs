@@ -1,0 +1,138 @@
+//! Gathers the decisions about one user from the logs of all nodes of the domain.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{NodeId, UnixMillis};
+use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
+use bailiwick_net::{AnyLink, Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
+use bailiwick_proto::v1;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::future::join_all;
+use prost::Message as _;
+use tokio::time::{Instant, timeout};
+
+use super::ScanQueue;
+use crate::crypto::UserKey;
+use crate::decision_log::{FOUND_RECORDS_MAX, find_decisions};
+use crate::service::UserAccess;
+use crate::service::remote_domain::DECISIONS_METHOD_ID;
+use crate::service::users::time_to_rfc3339;
+
+/// A node begins no further file of its log after this time.
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node that is down delays an export by this time.
+const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Searches the decision logs of this domain.
+pub(crate) struct DecisionFinder {
+    pub(crate) users: Arc<UserAccess>,
+    pub(crate) mesh: Arc<Mesh>,
+    pub(crate) dir: PathBuf,
+    pub(crate) scans: ScanQueue,
+}
+
+impl DecisionFinder {
+    pub(super) async fn add_decisions(
+        &self,
+        user: &UserKey,
+        before: Option<UnixMillis>,
+        export: &mut v1::ExportResponse,
+    ) {
+        let search = DecisionSearch {
+            row_key: user.as_bytes().to_vec(),
+            before_ms: before.map_or(i64::MAX, |at| at.0),
+        };
+        let mut nodes = self.users.remote_domains.domain_nodes(self.users.context.domain());
+        nodes.sort();
+        let searches = Vec::from_iter(nodes.iter().map(|node| self.search_node(node, &search)));
+        let parts = join_all(searches).await;
+        let (mut records, mut since_ms) = (Vec::new(), 0);
+        for (node, part) in nodes.iter().zip(parts) {
+            let Some(part) = part else {
+                export.missing_nodes.push(node.name.to_string());
+                continue;
+            };
+            since_ms = part.since_ms.max(since_ms);
+            records.extend(part.records.into_iter().map(|record| (node, record)));
+        }
+        records.sort_by_key(|(_, record)| record.at_ms);
+        if let Some((_, dropped)) = records.iter().nth_back(FOUND_RECORDS_MAX) {
+            since_ms = since_ms.max(dropped.at_ms + 1);
+        }
+        records.retain(|(_, record)| record.at_ms >= since_ms);
+        export.decisions = records.into_iter().map(decision_to_proto).collect();
+        export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
+    }
+
+    async fn search_node(&self, node: &NodeId, search: &DecisionSearch) -> Option<FoundDecisions> {
+        if *node == self.users.context.identity.node_id() {
+            return timeout(CALL_TIMEOUT, self.search_own_log(search.clone())).await.ok()?.ok();
+        }
+        let link = timeout(DIAL_TIMEOUT, self.mesh.get_or_dial(node)).await.ok()?.ok()?;
+        let AnyLink::Domestic(link) = &*link else { return None };
+        let search = Pinned::new(self.users.context.domain().clone(), search.encode_to_vec());
+        let cleared = clear_for_peer(&search, &PeerDomain::new(node.domain.clone())).ok()?;
+        let target = RpcTarget::without_group(RpcMethod::Custom(DECISIONS_METHOD_ID));
+        FoundDecisions::decode(link.call_pinned(target, cleared, CALL_TIMEOUT).await.ok()?).ok()
+    }
+
+    pub(crate) async fn search_for_peer(
+        &self,
+        from: &VerifiedPeer,
+        search: DecisionSearch,
+    ) -> Result<RpcReply, Failure> {
+        if !from.is_domestic() {
+            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
+        }
+        let found = self.search_own_log(search).await?.encode_to_vec();
+        Ok(RpcReply::Pinned(Pinned::new(self.users.context.domain().clone(), found.into())))
+    }
+
+    async fn search_own_log(&self, search: DecisionSearch) -> Result<FoundDecisions, Failure> {
+        let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
+        self.users.context.decision_log.wait_for_queue().await;
+        let scan = move || find_decisions(&dir, &search, || Instant::now() < deadline);
+        self.scans.run_scan(scan).await?.map_err(|error| {
+            tracing::warn!(%error, "the decision log can't be searched");
+            Failure::new(ErrorKind::Broken, error.to_string())
+        })
+    }
+}
+
+fn decision_to_proto((node, record): (&NodeId, DecisionRecord)) -> v1::LoggedDecision {
+    let pack_to_proto = |DecidedPack { pack, version, hash }| v1::PackRef { pack, version, hash };
+    v1::LoggedDecision {
+        at: time_to_rfc3339(UnixMillis(record.at_ms)).unwrap_or_default(),
+        log_id: URL_SAFE_NO_PAD.encode(record.log_id),
+        node: node.name.to_string(),
+        operation: record.operation,
+        facts: Some(v1::AppFacts {
+            home: record.home,
+            service: record.service,
+            age_band: record.age_band,
+            gpc: record.gpc,
+            age_assurance: record.age_assurance.unwrap_or_else(|| "declared".into()),
+        }),
+        location: record.location,
+        purpose: record.purpose.unwrap_or_else(|| "feed".into()),
+        local_hour: record.local_hour,
+        consent: Some(v1::Consent {
+            consent: record.consent,
+            sensitive: record.sensitive,
+            toggle: record.toggle,
+            ..v1::Consent::default()
+        }),
+        variant: record.variant,
+        profile_read: record.profile_read,
+        event_store: record.event_store,
+        reason_codes: record.reason_codes,
+        packs: record.packs.into_iter().map(pack_to_proto).collect(),
+    }
+}

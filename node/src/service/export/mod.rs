@@ -1,0 +1,118 @@
+//! The export of a user's data. The first page has everything but the later events.
+
+mod decisions;
+mod scan_queue;
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::{v1, validate};
+use prost::Message as _;
+
+pub(crate) use self::decisions::DecisionFinder;
+pub(crate) use self::scan_queue::ScanQueue;
+use super::UserService;
+use super::caller::VerifiedCaller;
+use super::routes::MESSAGE_BYTES_MAX;
+use super::user_access::LocalUser;
+use super::users::{interests_to_proto, time_to_rfc3339};
+use crate::users::read::{self, EventReader, TimePosition};
+use crate::users::{StoredRequestFacts, UserEvent, UserReadError};
+
+/// The bytes of a page's events. The rest of a message is for blocks and decisions.
+const PAGE_BYTES_MAX: usize = 12 << 20;
+
+impl UserService {
+    pub(super) async fn export_user_data(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser<'_>,
+        request: &v1::ExportRequest,
+    ) -> Result<v1::ExportResponse, Failure> {
+        let (shard, before) = (user.shard, validate::parse_decisions_before(request)?);
+        let after = parse_page(request.page())?;
+        if shard.group.read_barrier(self.context.time_limits.read_timeout).await.is_err() {
+            self.users.ensure_fresh(user).await?;
+        }
+        // The size of an event is estimated, at less than three times the truth.
+        let bytes_max = if request.page.is_some() { PAGE_BYTES_MAX } else { 3 * MESSAGE_BYTES_MAX };
+        let page = self
+            .scan_events(user, move |events| events.read_by_time(after.as_ref(), bytes_max))
+            .await?;
+        let mut export = self.context.open_local(&page).map(|page| v1::ExportResponse {
+            events: page.events.iter().map(event_to_proto).collect(),
+            next_page: page.next.as_ref().map(|(at, id)| format!("{at}:{id}")),
+            ..v1::ExportResponse::default()
+        })?;
+        drop(page);
+        if !request.page().is_empty() {
+            return Ok(export);
+        }
+        let record = shard.read_user(&user.key)?;
+        let record = self.context.open_local(&record)?;
+        let facts = read::read_request_facts(shard.group.reader(), &shard.cipher, &user.key)?;
+        let facts = facts.as_ref().map(|facts| self.context.open_local(facts)).transpose()?;
+        export.consent = Some(self.consent_to_proto(caller, user, &record.consent, None));
+        export.interests = Some(interests_to_proto(record.interests.clone(), None));
+        export.blocked = record.blocked_items.iter().map(|block| block.item.to_string()).collect();
+        export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
+        export.facts = facts.map(facts_to_proto);
+        self.decisions.add_decisions(&user.key, before, &mut export).await;
+        if request.page.is_none()
+            && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
+        {
+            let words =
+                "the export is too long for one message; send an empty `page` for its first page";
+            return Err(Failure::invalid_field("page", words));
+        }
+        Ok(export)
+    }
+
+    /// Runs a read that may go through all events of a user.
+    pub(super) async fn scan_events<T: Send + 'static>(
+        &self,
+        user: &LocalUser<'_>,
+        scan: impl FnOnce(EventReader<'_>) -> Result<T, UserReadError> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (reader, cipher, key) =
+            (user.shard.group.reader().clone(), Arc::clone(&user.shard.cipher), user.key);
+        Ok(self
+            .event_scans
+            .run_scan(move || scan(EventReader::open(&reader, &cipher, &key)?))
+            .await??)
+    }
+}
+
+fn parse_page(page: &str) -> Result<Option<TimePosition>, Failure> {
+    match page.split_once(':').map(|(at, id)| (at.parse(), id)) {
+        Some((Ok(at), id)) => Ok(Some((at, id.to_owned()))),
+        _ if page.is_empty() => Ok(None),
+        _ => Err(Failure::invalid_field(
+            "page",
+            "page must be empty, or the `next_page` of an answer",
+        )),
+    }
+}
+
+fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
+    v1::AppFacts {
+        home: facts.home.to_string(),
+        service: facts.service.to_string(),
+        age_band: facts.age_band.to_string(),
+        age_assurance: facts.age_assurance.to_string(),
+        gpc: facts.gpc == bailiwick_core::policy::GlobalPrivacyControl::Sent,
+    }
+}
+
+fn event_to_proto(event: &UserEvent) -> v1::Event {
+    v1::Event {
+        id: event.id.as_str().to_owned(),
+        item: event.item.to_string(),
+        kind: event.kind.as_str().to_owned(),
+        value: event.value,
+        at: time_to_rfc3339(event.at),
+        log_id: event.log_id.clone(),
+        position: event.position,
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads a user's events page by page, so that a million of them need no more memory than one page.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::pinned::Pinned;
+use bailiwick_raft::store::reader::StateReader;
+
+use super::{ROWS_PER_PAGE, UserReadError, UserRows};
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::users::schema::UsersRowKind;
+use crate::users::{RowCipher, UserEvent};
+
+/// The most bytes of an exported event without its three ids.
+const FIXED_EVENT_BYTES: usize = 68;
+
+/// The time and the id of an event.
+pub type TimePosition = (i64, String);
+
+/// Some events of a user.
+pub struct EventPage<P> {
+    /// The events.
+    pub events: Vec<UserEvent>,
+    /// The position after which the next page begins; `None` at the end.
+    pub next: Option<P>,
+}
+
+/// The reader of one user's events. Each method fails with a [`UserReadError`] if a row can't be read.
+pub struct EventReader<'a> {
+    cipher: &'a RowCipher,
+    rows: Option<UserRows<'a>>,
+}
+
+impl<'a> EventReader<'a> {
+    /// Opens the user's rows. An unknown user has no events.
+    pub fn open(
+        reader: &'a StateReader,
+        cipher: &'a RowCipher,
+        user: &UserKey,
+    ) -> Result<Self, UserReadError> {
+        Ok(Self { cipher, rows: UserRows::open(reader, cipher, user)? })
+    }
+
+    /// Reads the oldest events after a position. Rows are stored by hash, so each page reads all of them.
+    pub fn read_by_time(
+        &self,
+        after: Option<&TimePosition>,
+        bytes_max: usize,
+    ) -> Result<Pinned<EventPage<TimePosition>>, UserReadError> {
+        let (mut oldest, mut bytes, mut end) = (BTreeMap::new(), 0, None::<TimePosition>);
+        self.visit_all(|event| {
+            let position = (event.at.0, event.id.as_str().to_owned());
+            if Some(&position) <= after || end.as_ref().is_some_and(|end| position > *end) {
+                return;
+            }
+            bytes += estimate_bytes(&event);
+            oldest.insert(position, event);
+            while bytes > bytes_max
+                && let Some((position, newest)) = oldest.pop_last()
+            {
+                bytes -= estimate_bytes(&newest);
+                end = Some(position);
+            }
+        })?;
+        let next = end.and(oldest.keys().next_back().cloned());
+        let page = EventPage { events: oldest.into_values().collect(), next };
+        Ok(Pinned::new(self.cipher.home().clone(), page))
+    }
+
+    fn visit_all(&self, mut visit: impl FnMut(UserEvent)) -> Result<(), UserReadError> {
+        let mut next = Some(Vec::new());
+        while let Some(after) = next {
+            let page = self.scan_rows(&after)?;
+            page.events.into_iter().for_each(&mut visit);
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    /// The position is the keyed hash of an event's id, without the user's key.
+    fn scan_rows(&self, after: &[u8]) -> Result<EventPage<Vec<u8>>, UserReadError> {
+        let mut page = EventPage { events: Vec::new(), next: None };
+        let Some(user) = &self.rows else { return Ok(page) };
+        let prefix = UsersRowKind::Event.user_row_key(DEFAULT_TENANT, &user.person);
+        let after = [&prefix, after].concat();
+        let rows = user.reader.scan_prefix(&prefix, Some(&after), ROWS_PER_PAGE)?;
+        for row in &rows {
+            let opened = self.cipher.open_row(&user.key, &row.key, &row.value)?;
+            page.events.push(UserEvent::from_row(&opened)?);
+        }
+        let last = rows.get(ROWS_PER_PAGE - 1);
+        page.next = last.and_then(|row| row.key.get(prefix.len()..)).map(<[u8]>::to_vec);
+        Ok(page)
+    }
+}
+
+fn estimate_bytes(event: &UserEvent) -> usize {
+    let log_id = event.log_id.as_ref().map_or(0, String::len);
+    FIXED_EVENT_BYTES + event.id.as_str().len() + event.item.as_str().len() + log_id
+}
