@@ -1,7 +1,8 @@
 //! The export list: the message types that a link to another domain may send. There is no other way to another
 //! domain.
 
-use bailiwick_core::ids::GroupId;
+use bailiwick_core::ids::{DomainId, GroupId};
+use bailiwick_core::policy::DomainSet;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -65,6 +66,29 @@ impl Exportable for GlobalGroupFrame {
     }
 }
 
+/// The history of a user who moves. It is the only export that says what a user did, and exists only within the reach.
+///
+/// ```compile_fail,E0277
+/// fn ship<M: bailiwick_proto::export::Exportable>(_: &M) {}
+/// ship(&bailiwick_proto::peer::HistoryPage::default());
+/// ```
+pub struct MovingHistory(peer::HistoryPage);
+
+impl MovingHistory {
+    /// Wraps a page if the reach of the former home's pack contains the new home.
+    #[must_use]
+    pub fn new(page: peer::HistoryPage, reach: &DomainSet, new_home: &DomainId) -> Option<Self> {
+        reach.contains(new_home).then_some(Self(page))
+    }
+}
+
+impl sealed::Sealed for MovingHistory {}
+impl Exportable for MovingHistory {
+    fn to_frame(&self) -> Bytes {
+        self.0.encode_to_vec().into()
+    }
+}
+
 macro_rules! exports {
     ($($message:ty),* $(,)?) => {$(
         impl sealed::Sealed for $message {}
@@ -78,6 +102,8 @@ macro_rules! exports {
 
 // INVARIANT: no message on this list says what a user did.
 // - A token and a receipt are the user's own statements, on their way to or from the user's home.
+// - So are instructions: consent, switches and blocks. A handover to a new home also names the domains with slices,
+//   and says whether there is a history.
 // - A domain's update for a training run is masked, and shows only its shape.
 // - A model is made of sums over at least `k_min` users. Files of the item index are made of items.
 // - All other messages are about machines.
@@ -93,6 +119,10 @@ exports! {
     peer::ErasureAnswer,
     peer::SliceErasureRequest,
     peer::SliceErasureAnswer,
+    peer::HandoverRequest,
+    peer::Handover,
+    peer::FormerErasureRequest,
+    peer::FormerErasureAnswer,
     peer::StatusRequest,
     peer::LearnAsk,
     peer::LearnTell,

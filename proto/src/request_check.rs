@@ -51,7 +51,7 @@ const ANY_STAFF: AccessRule =
 const OPERATE_CLUSTER: AccessRule = AccessRule::Scoped(&[TokenScope::ClusterAdmin]);
 
 /// The rule of each method of `bailiwick.v1`.
-pub const ACCESS_RULES: [(&str, AccessRule); 34] = [
+pub const ACCESS_RULES: [(&str, AccessRule); 35] = [
     ("Recommendations/Recommend", AccessRule::Open(TokenScope::Recommend)),
     ("Events/Record", AccessRule::Scoped(&[TokenScope::Events])),
     ("Imports/Events", IMPORT_EVENTS),
@@ -64,6 +64,7 @@ pub const ACCESS_RULES: [(&str, AccessRule); 34] = [
     ("Person/Erase", USER_CONTROLS),
     ("Person/GetErasure", USER_CONTROLS),
     ("Person/ExportLocal", USER_CONTROLS),
+    ("Person/MoveHome", USER_CONTROLS),
     ("Items/Put", CHANGE_CATALOG),
     ("Items/Get", AccessRule::Token),
     ("Items/Patch", CHANGE_CATALOG),
@@ -114,6 +115,7 @@ public_requests! {
     v1::ExportRequest => "Person/Export",
     v1::EraseRequest => "Person/Erase",
     v1::GetErasureRequest => "Person/GetErasure",
+    v1::MoveRequest => "Person/MoveHome",
     tonic::Streaming<v1::Item> => "Items/Put",
     v1::GetItemRequest => "Items/Get",
     v1::PatchItemRequest => "Items/Patch",
@@ -160,6 +162,7 @@ checked_requests! {
     PutConsentRequest: |r| validate::validate_consent(r).map(drop);
     GetInterestsRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
+    MoveRequest: |r| validate::parse_former_home(r).map(drop);
     EraseRequest: |_| Ok(());
     GetErasureRequest: |r| validate::parse_erasure_id(&r.id).map(drop);
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);

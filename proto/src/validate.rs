@@ -335,3 +335,11 @@ mod tests;
 pub fn parse_decisions_before(request: &v1::ExportRequest) -> ValidationResult<Option<UnixMillis>> {
     time::parse_time("decisions_before", request.decisions_before.as_deref())
 }
+
+/// Reads the former home that a move names.
+///
+/// # Errors
+/// A [`Failure`] that names the field.
+pub fn parse_former_home(request: &v1::MoveRequest) -> ValidationResult<Option<Jurisdiction>> {
+    validate_optional(request.from.clone(), |text| parse_id("from", &text))
+}

@@ -39,6 +39,8 @@ pub enum Operation {
     GetErasure,
     /// Exporting the user's data in this router's domain.
     ExportLocal,
+    /// Bringing the user's data to a new home.
+    MoveHome,
     /// Uploading items.
     PutItems,
     /// Reading one item.
@@ -100,7 +102,7 @@ pub(crate) enum RouteClass {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Recommend,
         Self::RecordEvents,
         Self::ImportEvents,
@@ -113,6 +115,7 @@ impl Operation {
         Self::Erase,
         Self::GetErasure,
         Self::ExportLocal,
+        Self::MoveHome,
         Self::PutItems,
         Self::GetItem,
         Self::PatchItem,
@@ -163,6 +166,7 @@ impl Operation {
             Self::ExportLocal => {
                 (M::GET, "/v1/me/export/local", "Person/ExportLocal", "export_local")
             }
+            Self::MoveHome => (M::POST, "/v1/me/move", "Person/MoveHome", "move_home"),
             Self::PutItems => (M::PUT, "/v1/items", "Items/Put", "put_items"),
             Self::GetItem => (M::GET, "/v1/items/{item}", "Items/Get", "get_item"),
             Self::PatchItem => (M::PATCH, "/v1/items/{item}", "Items/Patch", "patch_item"),
@@ -247,6 +251,7 @@ impl Operation {
             | Self::PatchItem
             | Self::DeleteItem
             | Self::StartLearning
+            | Self::MoveHome
             | Self::RollBackModel => CallEffect::Write,
             Self::Law(operation) if operation.is_signed() => CallEffect::Write,
             _ => CallEffect::Read,
@@ -267,6 +272,7 @@ impl Operation {
             Self::ResolveHomes => reference_schema::<v1::ResolveHomesRequest>(schemas),
             Self::PutItems => reference_schema::<v1::Item>(schemas),
             Self::PatchItem => reference_schema::<v1::PatchItemRequest>(schemas),
+            Self::MoveHome => reference_schema::<v1::MoveRequest>(schemas),
             Self::PutConsent => reference_schema::<v1::PutConsentRequest>(schemas),
             Self::PutInterests => reference_schema::<v1::PutInterestsRequest>(schemas),
             Self::StartLearning => reference_schema::<v1::StartLearningRequest>(schemas),
@@ -286,6 +292,7 @@ impl Operation {
             Self::GetInterests | Self::PutInterests => reference_schema::<v1::Interests>(schemas),
             Self::Export => reference_schema::<v1::ExportResponse>(schemas),
             Self::ExportLocal => reference_schema::<v1::ExportResponse>(schemas),
+            Self::MoveHome => reference_schema::<v1::MoveResponse>(schemas),
             Self::Erase => reference_schema::<v1::ErasureReceipt>(schemas),
             Self::GetErasure => reference_schema::<v1::Erasure>(schemas),
             Self::PutItems => reference_schema::<v1::PutItemsResponse>(schemas),
@@ -321,6 +328,7 @@ impl Operation {
             | Self::Export
             | Self::Erase
             | Self::ImportEvents
+            | Self::MoveHome
             | Self::GetErasure => RouteClass::UserData,
             _ => RouteClass::Shared,
         }
@@ -337,6 +345,7 @@ impl Operation {
             | Self::RollBackModel
             | Self::ResolveHomes
             | Self::PatchItem
+            | Self::MoveHome
             | Self::Echo => BodyKind::Message,
             Self::Law(operation) if operation.is_signed() => BodyKind::Message,
             _ => BodyKind::Nothing,
@@ -365,6 +374,7 @@ impl Operation {
         match self {
             // All members of the group report their progress.
             Self::GetErasure => default.max(Duration::from_secs(5)),
+            Self::MoveHome => default.max(Duration::from_secs(60)),
             // An erasure may delete a lot of data at once.
             Self::Erase => default.max(Duration::from_secs(10)),
             Self::PutItems

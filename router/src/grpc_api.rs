@@ -215,6 +215,10 @@ impl Person for GrpcApi {
         self.forward(request).await
     }
 
+    async fn move_home(&self, request: Request<v1::MoveRequest>) -> GrpcResult<v1::MoveResponse> {
+        self.forward(request).await
+    }
+
     async fn erase(&self, request: Request<v1::EraseRequest>) -> GrpcResult<v1::ErasureReceipt> {
         self.forward(request).await
     }

@@ -71,6 +71,7 @@ impl RouterState {
             Operation::GetErasure => {
                 forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
             }
+            Operation::MoveHome => forward!(input.parse_body::<v1::MoveRequest>()? => MoveResponse),
             Operation::ResolveHomes => {
                 forward!(input.parse_body::<v1::ResolveHomesRequest>()? => ResolveHomesResponse)
             }

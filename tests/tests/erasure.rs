@@ -222,3 +222,88 @@ async fn who_is_unknown_may_be_erased_too() {
         done_everywhere(&ghost, &receipt.id, &["rows", "keys", "counters"]).await;
     }
 }
+
+/// Stores choices, an interest, a like and a block at the user's home.
+async fn settle(user: &TestUser<'_>, choices: Value) {
+    user.set_consent(choices).await;
+    let (client, interests) =
+        (user.client_at(&user.home_domain()), json!({"categories": ["noir"]}));
+    let _: v1::Interests = client.put("/v1/me/interests", &interests).await.unwrap();
+    let events = json!([{"id": "1", "kind": "like", "item": "a"}, {"id": "2", "kind": "block", "item": "b"}]);
+    assert_eq!(send(user, events).await.accepted, 2);
+}
+
+async fn move_home(user: &TestUser<'_>, request: Value) -> v1::MoveResponse {
+    user.client_at(&user.home_domain()).post("/v1/me/move", &request).await.unwrap()
+}
+
+/// Returns the consent, likes, blocks and interests that a domain has of the user.
+async fn held_in(user: &TestUser<'_>, domain: &str) -> String {
+    let found: v1::ExportResponse =
+        user.client_at(domain).get("/v1/me/export/local").await.unwrap();
+    let likes =
+        found.events.iter().filter(|event| event.kind == "like").map(|event| event.item.clone());
+    let consent = vec![found.consent.unwrap().consent];
+    [consent, likes.collect(), found.blocked, found.interests.unwrap().categories]
+        .concat()
+        .join(" ")
+}
+
+#[tokio::test]
+async fn a_history_that_may_not_move_waits_for_the_choice_of_its_person() {
+    let cluster = cluster().await;
+    let [old, new] = ["EU-DE", "US-CA"].map(|home| TestUser::new(cluster, "mia", home));
+    settle(&old, json!({"consent": "granted"})).await;
+    old.set_consent(json!({"consent": "withdrawn"})).await;
+    for _ in 0..2 {
+        let moved = move_home(&new, json!({})).await;
+        assert!(!moved.done && moved.former_homes[0].left_behind[0].contains("bars"), "{moved:?}");
+        assert_eq!(held_in(&new, "us").await, "withdrawn b");
+        assert_eq!(held_in(&new, "eu").await, "withdrawn a b noir");
+    }
+    assert!(move_home(&new, json!({"erase_rest": true})).await.done);
+    assert_eq!(held_in(&new, "eu").await, "none");
+    // The way back leads past a tombstone.
+    assert!(move_home(&old, json!({"from": "US"})).await.done);
+    assert_eq!([held_in(&old, "eu").await, held_in(&old, "us").await], ["withdrawn b", "none"]);
+}
+
+#[tokio::test]
+async fn a_history_moves_once_the_new_law_links_it() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-CA", "EU-DE"].map(|home| TestUser::new(cluster, "sam", home));
+    settle(&old, json!({"sensitive": "no"})).await;
+    let moved = move_home(&new, json!({})).await;
+    assert_eq!((moved.done, moved.consent.unwrap().sensitive.as_str()), (false, "no"));
+    assert_eq!(held_in(&new, "eu").await, "none b");
+    new.set_consent(json!({"consent": "granted"})).await;
+    // The id of the like is used again, and the block is taken back.
+    send(&new, json!([{"id": "1", "kind": "unblock", "item": "b"}])).await;
+    for _ in 0..2 {
+        assert!(move_home(&new, json!({})).await.done);
+        assert_eq!(
+            [held_in(&new, "eu").await, held_in(&new, "us").await],
+            ["granted a noir", "none"]
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_erasure_reaches_a_former_home_and_leaves_nothing_elsewhere() {
+    let cluster = cluster().await;
+    let [old, new, never] =
+        ["EU-DE", "US-CA", "IN"].map(|home| TestUser::new(cluster, "kim", home));
+    settle(&old, json!({"consent": "granted"})).await;
+    let receipt = erase(&new).await;
+    let look = || async {
+        let slices = status(&new, &receipt.id).await.slices;
+        let is_done = slices.iter().all(|slice| slice.done) && slices[0].domain == "eu";
+        if is_done { Ok(()) } else { Err(format!("{slices:?}")) }
+    };
+    eventually("the former home has erased", LONG, look).await;
+    assert_eq!(held_in(&new, "eu").await, "none");
+    let earlier = json!([{"id": "1", "kind": "block", "item": "b", "at": "2026-01-01"}]);
+    assert_eq!(send(&never, earlier).await.accepted, 1, "a tombstone would drop it");
+    assert_eq!(erase(&old).await.not_asked, ["in", "us"]);
+    assert_eq!(held_in(&never, "in").await, "none b");
+}

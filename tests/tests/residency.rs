@@ -21,7 +21,7 @@ use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_net::pki::{self, CA_FILE, CA_KEY_FILE, CertificateLifetimes, TRUST_DIR};
 use bailiwick_net::{CallError, ProcessIdentity, RpcMethod, RpcTarget};
 use bailiwick_proto::export::GlobalGroupFrame;
-use bailiwick_proto::peer::Propose;
+use bailiwick_proto::peer::{HandoverRequest, Propose};
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{ControlCommand, RegisterNode};
 use bailiwick_proto::v1;
@@ -172,6 +172,24 @@ async fn foreign_messages(cluster: &Cluster) {
     for claim in [("us-east-9", "eu"), ("us-east-1", "eu"), ("eu-west-9", "eu")] {
         let refused = register(cluster, &peer, claim).await;
         assert_eq!(refused.kind(), ErrorKind::Refused, "{claim:?}: {refused}");
+    }
+    foreign_handovers(cluster, &peer).await;
+}
+
+/// Checks that a traveler's token fetches nothing, and that a new home gets no history beyond the old one's reach.
+async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
+    let link = peer.mesh.get_or_dial(&name("eu-west-1")).await.unwrap();
+    let (handover, history, not_home) = (17, 18, "not this person's home");
+    for (home, method, reason) in [
+        ("EU-DE", handover, not_home),
+        ("IN", history, not_home),
+        ("US", history, "no history may go"),
+    ] {
+        let token = cluster.mint_token(&cluster.token_args("rita", home));
+        let request = HandoverRequest { format: 1, token, after: Vec::new() };
+        let target = RpcTarget::without_group(RpcMethod::Custom(method));
+        let refused = link.call(target, &request, LONG).await.unwrap_err();
+        assert!(refused.to_string().contains(reason), "{refused}");
     }
 }
 

@@ -81,11 +81,14 @@ impl ErasureService {
             is_trainable: self.is_trainable(&user)?,
         };
         let log_index = self.erase_rows(&user, &erase, asked).await?;
+        let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
         let (group, reader) = (user.shard.group.id(), user.shard.group.reader());
         if let Some(erasure) = users::read::read_erasure(reader, &erase.receipt_hash)? {
             self.queue_slice_erasures(group, erase.receipt_hash, &erasure, caller.token.as_ref());
         }
         Ok(v1::ErasureReceipt {
+            not_asked: not_asked
+                .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?,
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
             revision: self.revisions.mint(group, log_index),
@@ -117,7 +120,7 @@ impl ErasureService {
 
     /// Returns true if the sums of a training run may contain the user's data. The next model must then not lack this
     /// user alone. If a pack limits the privacy budget of the sums, it is unknown whether the user was in one.
-    fn is_trainable(&self, user: &LocalUser<'_>) -> Result<bool, Failure> {
+    pub(super) fn is_trainable(&self, user: &LocalUser<'_>) -> Result<bool, Failure> {
         let shard = user.shard;
         let reader = shard.group.reader();
         let found = users::read::read_training_profile(reader, &shard.cipher, &user.key)?;

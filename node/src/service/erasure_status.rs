@@ -151,6 +151,7 @@ mod tests {
             log_index: 7,
             epoch: 1,
             slices: Vec::new(),
+            former_homes: Vec::new(),
             holder_hash: Vec::new(),
         }
     }

@@ -12,6 +12,7 @@ mod items;
 mod law;
 mod learning;
 mod log_decision;
+mod moving;
 mod peer_calls;
 mod recommend;
 mod remote_domain;

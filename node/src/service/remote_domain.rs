@@ -1,5 +1,6 @@
 //! Calls to the nodes of other domains: fetch a consent receipt, report or erase a visitor's slice.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,12 @@ pub(super) const LEDGER_HEAD_METHOD_ID: u8 = 14;
 pub(super) const REPLAY_METHOD_ID: u8 = 15;
 /// Searches a node's decision log for one user.
 pub(super) const DECISIONS_METHOD_ID: u8 = 16;
+/// Fetches a user's instructions from a former home.
+pub(super) const HANDOVER_METHOD_ID: u8 = 17;
+/// Fetches a page of a user's history from a former home.
+pub(super) const HISTORY_METHOD_ID: u8 = 18;
+/// Erases a user at a former home.
+pub(super) const FORMER_ERASURE_METHOD_ID: u8 = 19;
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;
@@ -75,6 +82,26 @@ impl RemoteDomainClient {
         request: &SliceErasureRequest,
     ) -> bool {
         self.call_domain(domain, SLICE_ERASURE_METHOD_ID, request).await.is_some()
+    }
+
+    /// Calls a domain and decodes its answer.
+    pub(super) async fn ask_domain<A: prost::Message + Default>(
+        &self,
+        domain: &DomainId,
+        method_id: u8,
+        message: &impl Exportable,
+    ) -> Option<A> {
+        A::decode(self.call_domain(domain, method_id, message).await?).ok()
+    }
+
+    /// Returns the domains that have nodes, except `own`.
+    pub(super) fn list_other_domains(&self, own: &DomainId) -> BTreeSet<DomainId> {
+        let view = self.control.view();
+        view.nodes
+            .values()
+            .map(|node| node.site.domain.clone())
+            .filter(|domain| domain != own)
+            .collect()
     }
 
     /// Calls the nodes of a domain in turn until one answers.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_net::VerifiedPeer;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceErasureRequest;
 
@@ -31,6 +30,7 @@ struct PendingSliceErasure {
     group: GroupId,
     asked: UnixMillis,
     domains: Vec<DomainId>,
+    former_homes: Vec<DomainId>,
 }
 
 /// The erasures that other domains have not confirmed yet, by the hash of the receipt.
@@ -78,7 +78,9 @@ impl ErasureService {
         let domains: Vec<DomainId> = pending.map(|(domain, _)| domain.clone()).collect();
         if let (Some(token), false) = (token, domains.is_empty()) {
             let (token, group, asked) = (token.clone(), group.clone(), erasure.asked_at);
-            self.slice_erasures.add(receipt, PendingSliceErasure { token, group, asked, domains });
+            let former_homes = erasure.former_homes.clone();
+            self.slice_erasures
+                .add(receipt, PendingSliceErasure { token, group, asked, domains, former_homes });
         }
     }
 
@@ -115,7 +117,11 @@ impl ErasureService {
             asked_ms: pending.asked.0,
         };
         let client = self.users.remote_domains.with_timeout(ERASURE_TIMEOUT);
-        if !client.erase_slice(domain, &request).await {
+        let is_confirmed = match pending.former_homes.contains(domain) {
+            true => client.erase_former_home(domain, request, None).await.is_some(),
+            false => client.erase_slice(domain, &request).await,
+        };
+        if !is_confirmed {
             return Err(Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"));
         }
         let shard = self.users.shards.iter().find(|s| *s.group.id() == pending.group);
@@ -131,25 +137,25 @@ impl ErasureService {
         from: &VerifiedPeer,
         request: &SliceErasureRequest,
     ) -> Result<(), Failure> {
-        let caller = self.context.caller_from_token(&request.token)?;
-        let verified = caller.require_scope(TokenScope::Person)?;
-        self.context.require_policy_lease()?;
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        if law.home.domain.as_ref() != Some(from.domain()) {
-            let words = "the sender's domain is not this person's home";
-            return Err(Failure::new(ErrorKind::Refused, words));
-        }
+        let visitor = self.users.locate_for_home(from, &request.token)?;
+        self.erase_for_home(&visitor, request).await
+    }
+
+    /// Erases a user whose home is another domain.
+    pub(super) async fn erase_for_home(
+        &self,
+        user: &LocalUser<'_>,
+        request: &SliceErasureRequest,
+    ) -> Result<(), Failure> {
         let receipt = request.receipt.as_slice().try_into();
         let bad = |_| Failure::invalid_field("receipt", "a receipt's hash has 32 bytes");
         // No user reads a receipt here. Its row only records that the slice was erased.
         let erase = UserErasure {
             receipt_hash: receipt.map_err(bad)?,
             holder_hash: [0; 32],
-            is_trainable: false,
+            is_trainable: self.is_trainable(user)?,
         };
-        let key = self.users.shards.user_key(&verified.issuer, verified.user_subject());
-        let visitor = LocalUser { key, shard: self.users.shards.shard_of(&key)? };
-        self.erase_rows(&visitor, &erase, UnixMillis(request.asked_ms)).await.map(|_| ())
+        self.erase_rows(user, &erase, UnixMillis(request.asked_ms)).await.map(|_| ())
     }
 }
 
@@ -162,6 +168,7 @@ mod tests {
             token: token.to_owned(),
             group: "users-eu-0".parse().unwrap(),
             asked: UnixMillis(5),
+            former_homes: Vec::new(),
             domains: domains.iter().map(|domain| domain.parse().unwrap()).collect(),
         }
     }

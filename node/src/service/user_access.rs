@@ -5,7 +5,10 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
+use bailiwick_net::VerifiedPeer;
+use bailiwick_net::token::check_access;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::AccessRule;
 use bailiwick_proto::store::UsersRefusal;
 use bytes::Bytes;
 
@@ -87,6 +90,24 @@ impl UserAccess {
         let (issuer, subject) = caller.user_identity().ok_or_else(no_home_domain)?;
         let key = self.shards.user_key(issuer, subject);
         Ok(LocalUser { key, shard: self.shards.shard_of(&key)? })
+    }
+
+    /// Returns the place of a token's user, for a peer of the home that the token names. So a domain that only saw a
+    /// traveler's token can neither fetch nor erase anything with it.
+    pub(super) fn locate_for_home(
+        &self,
+        from: &VerifiedPeer,
+        token: &str,
+    ) -> Result<LocalUser<'_>, Failure> {
+        let caller = self.context.caller_from_token(token)?;
+        check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
+        self.context.require_policy_lease()?;
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        if from.is_domestic() || law.home.domain.as_ref() != Some(from.domain()) {
+            let words = "the sender's domain is not this person's home";
+            return Err(Failure::new(ErrorKind::Refused, words));
+        }
+        self.locate_user(&caller)
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.

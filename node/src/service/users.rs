@@ -15,8 +15,10 @@ use super::caller::VerifiedCaller;
 use super::routes::RpcResult;
 use super::user_access::LocalUser;
 use super::{
-    DecisionFinder, ErasureService, RevisionTracker, ScanQueue, ServiceContext, UserAccess,
+    DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,
+    UserAccess,
 };
+use crate::control::ControlState;
 use crate::users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
 
 /// Serves the user's own controls.
@@ -25,6 +27,8 @@ pub struct UserService {
     pub(crate) users: Arc<UserAccess>,
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) erasures: Arc<ErasureService>,
+    pub(crate) events: Arc<EventService>,
+    pub(crate) control: Arc<ControlState>,
     pub(crate) decisions: DecisionFinder,
     pub(crate) event_scans: ScanQueue,
 }
@@ -73,6 +77,11 @@ impl Person for UserService {
         // Only home vouches for a consent.
         export.consent.iter_mut().for_each(|consent| consent.receipt = None);
         Ok(Response::new(export))
+    }
+
+    async fn move_home(&self, request: Request<v1::MoveRequest>) -> RpcResult<v1::MoveResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.move_user(&caller, &request).await?))
     }
 
     async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
@@ -204,6 +213,15 @@ impl UserService {
         let caller = self.context.caller_from_token(token)?;
         caller.require_scope(TokenScope::Events)?;
         let user = self.users.require_local_user(&caller)?;
+        self.record_slice(&user, domain).await
+    }
+
+    /// Records that an erasure of the user must reach `domain`.
+    pub(super) async fn record_slice(
+        &self,
+        user: &LocalUser<'_>,
+        domain: &DomainId,
+    ) -> Result<(), Failure> {
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
         let build = || builder.record_slice(reader, &user.key, domain, self.context.now());

@@ -234,7 +234,27 @@ impl CommandBuilder {
         domain: &DomainId,
         now: UnixMillis,
     ) -> Pinned<Bytes> {
-        let change = NoteErased { receipt: receipt.to_vec(), domain: domain.as_str().to_owned() };
+        let change = NoteErased {
+            receipt: receipt.to_vec(),
+            domain: domain.to_string(),
+            awaits_former_home: false,
+        };
+        self.encode_command(Change::Erased(change), now)
+    }
+
+    /// Records that an erasure waits for `domain`, which may be a former home. It needs log version 4.
+    #[must_use]
+    pub fn await_former_home(
+        &self,
+        receipt: &[u8; 32],
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Pinned<Bytes> {
+        let change = NoteErased {
+            receipt: receipt.to_vec(),
+            domain: domain.to_string(),
+            awaits_former_home: true,
+        };
         self.encode_command(Change::Erased(change), now)
     }
 

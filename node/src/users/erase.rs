@@ -154,7 +154,7 @@ impl ErasureTarget {
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Vec<SliceErasure>, ApplyError> {
         let row = self.read_row::<SlicesRow>(batch, UsersRowKind::Slices)?.unwrap_or_default();
-        let pending = |domain| SliceErasure { domain, erased_ms: 0 };
+        let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
         Ok(row.domains.into_iter().map(pending).collect())
     }
 
@@ -216,7 +216,7 @@ fn skip_damaged<T>(opened: Result<T, SealError>) -> Result<Option<T>, ApplyError
     }
 }
 
-/// Records that another domain has erased its slice.
+/// Records that another domain has erased its slice, or that the erasure waits for one more domain.
 pub(super) fn record_slice_erasure(
     batch: &mut CommandBatch<'_, '_>,
     change: &NoteErased,
@@ -226,6 +226,17 @@ pub(super) fn record_slice_erasure(
     let at = erasure_row_key(&change.receipt);
     let row: Option<ErasureRow> = batch.get_plain(&at)?;
     let mut row = row.ok_or_else(|| CommandRefusal::malformed("there is no such erasure"))?;
+    if change.awaits_former_home && batch.log_version() >= LogVersion::FOURTH {
+        if row.slices.iter().all(|slice| slice.domain != change.domain) {
+            row.slices.push(SliceErasure {
+                domain: change.domain.clone(),
+                erased_ms: 0,
+                is_former_home: true,
+            });
+            batch.put_plain(at, &row)?;
+        }
+        return Ok(CommandOutcome::default());
+    }
     let slice = row.slices.iter_mut().find(|s| s.domain == change.domain && s.erased_ms == 0);
     if let Some(slice) = slice {
         slice.erased_ms = now.0;

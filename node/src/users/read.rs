@@ -287,6 +287,8 @@ pub struct ErasureProgress {
     pub epoch: u32,
     /// The other domains that held a slice, with the time at which each erased it.
     pub slices: Vec<(DomainId, Option<UnixMillis>)>,
+    /// Those of these domains that are asked as possible former homes.
+    pub former_homes: Vec<DomainId>,
     /// The hash of the receipt's id and the user's key. It proves whose receipt this is.
     pub holder_hash: Vec<u8>,
 }
@@ -305,7 +307,9 @@ pub fn read_erasure(
         let erased = Some(UnixMillis(slice.erased_ms)).filter(|at| at.0 > 0);
         Ok::<_, IdError>((DomainId::new(slice.domain)?, erased))
     };
+    let former_homes = row.slices.iter().filter(|slice| slice.is_former_home);
     Ok(Some(ErasureProgress {
+        former_homes: former_homes.map(|slice| slice.domain.parse()).collect::<Result<_, _>>()?,
         asked_at: UnixMillis(row.asked_ms),
         erased_at: UnixMillis(row.erased_ms),
         log_index: row.log_index,

@@ -37,7 +37,11 @@ impl StoredEvents {
 
 impl EventService {
     /// Returns the place of one event. It depends on the event's kind, and on whether its item is sensitive.
-    pub(super) fn place_event(&self, decision: &Decision, event: &UserEvent) -> EventPlacement {
+    pub(in crate::service) fn place_event(
+        &self,
+        decision: &Decision,
+        event: &UserEvent,
+    ) -> EventPlacement {
         let catalog = self.item_catalog.view();
         let sensitive = catalog
             .find_row(&event.item)
@@ -95,7 +99,7 @@ impl EventService {
         Ok(stored)
     }
 
-    async fn store_instructions(
+    pub(super) async fn store_instructions(
         &self,
         pending: &PendingEvents<'_>,
         events: &[UserEvent],
@@ -120,7 +124,7 @@ impl EventService {
         counting.divide_events(events, |item| !is_confirmed || catalog.find_row(item).is_some())
     }
 
-    async fn store_linked(
+    pub(super) async fn store_linked(
         &self,
         pending: &PendingEvents<'_>,
         events: &[UserEvent],
@@ -232,7 +236,7 @@ impl EventService {
     }
 }
 
-fn add_outcome(total: &mut (CommandOutcome, u64), part: &(CommandOutcome, u64)) {
+pub(super) fn add_outcome(total: &mut (CommandOutcome, u64), part: &(CommandOutcome, u64)) {
     total.0.accepted = total.0.accepted.saturating_add(part.0.accepted);
     total.0.duplicates = total.0.duplicates.saturating_add(part.0.duplicates);
     total.0.erased = total.0.erased.saturating_add(part.0.erased);

@@ -8,6 +8,7 @@ use bailiwick_raft::store::reader::StateReader;
 use super::{ROWS_PER_PAGE, UserReadError, UserRows};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::users::schema::UsersRowKind;
+use crate::users::user_events::event_row_key;
 use crate::users::{RowCipher, UserEvent};
 
 /// The most bytes of an exported event without its three ids.
@@ -64,6 +65,33 @@ impl<'a> EventReader<'a> {
         let next = end.and(oldest.keys().next_back().cloned());
         let page = EventPage { events: oldest.into_values().collect(), next };
         Ok(Pinned::new(self.cipher.home().clone(), page))
+    }
+
+    /// Reads the next events in the order of their rows. The first page begins after the empty position.
+    pub fn read_by_row(&self, after: &[u8]) -> Result<Pinned<EventPage<Vec<u8>>>, UserReadError> {
+        Ok(Pinned::new(self.cipher.home().clone(), self.scan_rows(after)?))
+    }
+
+    /// Counts the events that are no instructions.
+    pub fn count_signals(&self) -> Result<u64, UserReadError> {
+        let mut count = 0;
+        self.visit_all(|event| count += u64::from(!event.kind.is_instruction()))?;
+        Ok(count)
+    }
+
+    /// Returns whether an event with the same id is stored.
+    pub fn has_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
+        let Some(user) = &self.rows else { return Ok(false) };
+        Ok(user.reader.get(&event_row_key(&user.person, &user.key, event))?.is_some())
+    }
+
+    /// Returns whether an event with the same id, but another item or kind, is stored.
+    pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
+        let Some(user) = &self.rows else { return Ok(false) };
+        let key = event_row_key(&user.person, &user.key, event);
+        let Some(value) = user.reader.get(&key)? else { return Ok(false) };
+        let stored = UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?;
+        Ok((&stored.item, stored.kind) != (&event.item, event.kind))
     }
 
     fn visit_all(&self, mut visit: impl FnMut(UserEvent)) -> Result<(), UserReadError> {

@@ -1,0 +1,95 @@
+//! Stores the instructions and events that other domains send to a user's home.
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::limits;
+use bailiwick_core::policy::Decision;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::Instruction;
+use bailiwick_proto::store::EventRow;
+use bailiwick_raft::types::LogVersion;
+
+use super::store::add_outcome;
+use super::{EventService, PendingEvents, RecordError, facts_from_caller};
+use crate::service::caller::VerifiedCaller;
+use crate::service::user_access::LocalUser;
+use crate::users::{
+    CommandOutcome, CommandRefusal, CountingPolicy, EventKind, StoredRequestFacts, UserEvent,
+};
+
+impl EventService {
+    /// Returns the caller's facts as if the request were made at home.
+    pub(in crate::service) fn facts_at_home(&self, caller: &VerifiedCaller) -> StoredRequestFacts {
+        let facts = facts_from_caller(caller, self.context.anonymous_service);
+        StoredRequestFacts { location: caller.home().clone(), ..facts }
+    }
+
+    pub(in crate::service) async fn store_foreign_instructions(
+        &self,
+        caller: &VerifiedCaller,
+        instructions: &[Instruction],
+    ) -> Result<CommandOutcome, Failure> {
+        let (pending, now) = (self.begin_at_home(caller)?, self.clock_monitor.now()?);
+        let mut total = Default::default();
+        for part in instructions.chunks(limits::EVENTS_MAX) {
+            let events: Vec<_> =
+                part.iter().map(|one| instruction_to_event(one, now)).collect::<Result<_, _>>()?;
+            let stored = self.store_instructions(&pending, &events).await;
+            add_outcome(&mut total, &stored.map_err(error_to_failure)?);
+        }
+        Ok(total.0)
+    }
+
+    /// Stores events that `decision` links.
+    pub(in crate::service) async fn store_moved_events(
+        &self,
+        caller: &VerifiedCaller,
+        events: &[UserEvent],
+        decision: &Decision,
+    ) -> Result<CommandOutcome, Failure> {
+        let (pending, mut total) = (self.begin_at_home(caller)?, Default::default());
+        for part in events.chunks(limits::EVENTS_MAX) {
+            let stored =
+                self.store_linked(&pending, part, CountingPolicy::from_decision(decision)).await;
+            add_outcome(&mut total, &stored.map_err(error_to_failure)?);
+        }
+        Ok(total.0)
+    }
+
+    fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents<'_>, Failure> {
+        let LocalUser { key, shard } = self.users.require_local_user(caller)?;
+        shard.group.require_log_version(LogVersion::THIRD)?;
+        Ok(PendingEvents {
+            key,
+            shard,
+            events: Vec::new(),
+            facts: self.facts_at_home(caller),
+            asked_at: caller.asked_at,
+            timeout: self.context.time_limits.write_timeout,
+        })
+    }
+}
+
+fn instruction_to_event(
+    instruction: &Instruction,
+    now: UnixMillis,
+) -> Result<UserEvent, CommandRefusal> {
+    let Instruction { id, item, is_unblock, at_ms } = instruction.clone();
+    let kind = if is_unblock { EventKind::Unblock } else { EventKind::Block };
+    UserEvent::from_row(&EventRow {
+        id,
+        item,
+        kind: kind.as_str().into(),
+        at_ms: at_ms.unwrap_or(now.0),
+        ..EventRow::default()
+    })
+}
+
+fn error_to_failure(error: RecordError) -> Failure {
+    match error {
+        RecordError::Failed(failure) => failure,
+        RecordError::NoQuorum => {
+            Failure::new(ErrorKind::Uncertain, "the home has no quorum; send the request again")
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The part of a former home in a move: it hands over, and then erases. It writes nothing about a user that it lacks.
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
+use bailiwick_core::policy::DomainSet;
+use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_proto::export::MovingHistory;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{
+    FormerErasureAnswer, FormerErasureRequest, Handover, HandoverRequest, HistoryPage, Instruction,
+};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use prost::Message as _;
+
+use crate::blobs::sha256_of;
+use crate::service::UserService;
+use crate::service::user_access::LocalUser;
+use crate::users::{BlockedItem, ConsentState, DeclaredInterests, UserRecord, read};
+
+/// A user whose home this domain was.
+struct FormerUser {
+    record: UserRecord,
+    /// The domains that the user's history may go to.
+    reach: DomainSet,
+}
+
+impl UserService {
+    pub(in crate::service) async fn hand_over(
+        &self,
+        from: &VerifiedPeer,
+        request: HandoverRequest,
+    ) -> Result<RpcReply, Failure> {
+        let user = self.users.locate_for_home(from, &request.token)?;
+        Ok(RpcReply::exported(&self.build_handover(&user, from.domain()).await?))
+    }
+
+    pub(in crate::service) async fn send_history(
+        &self,
+        from: &VerifiedPeer,
+        request: HandoverRequest,
+    ) -> Result<RpcReply, Failure> {
+        let user = self.users.locate_for_home(from, &request.token)?;
+        let refused =
+            || Failure::new(ErrorKind::Refused, "no history may go to the sender's domain");
+        let FormerUser { record, reach } =
+            self.read_former_user(&user).await?.ok_or_else(refused)?;
+        let mut page = if request.after.is_empty() {
+            interests_to_page(record.interests)
+        } else {
+            HistoryPage::default()
+        };
+        let rows =
+            self.scan_events(&user, move |events| events.read_by_row(&request.after)).await?;
+        let rows = self.context.open_local(&rows)?;
+        page.events = rows.events.iter().map(|event| event.to_row().encode_to_vec()).collect();
+        page.next.clone_from(&rows.next);
+        Ok(RpcReply::exported(
+            &MovingHistory::new(page, &reach, from.domain()).ok_or_else(refused)?,
+        ))
+    }
+
+    pub(in crate::service) async fn erase_former_user(
+        &self,
+        from: &VerifiedPeer,
+        request: FormerErasureRequest,
+    ) -> Result<RpcReply, Failure> {
+        let erasure = request.erasure.unwrap_or_default();
+        let user = self.users.locate_for_home(from, &erasure.token)?;
+        let had_user = self.read_newest_record(&user).await?.is_some();
+        if had_user {
+            if let Some(seen) = request.fingerprint
+                && seen != self.build_handover(&user, from.domain()).await?.fingerprint
+            {
+                return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
+            }
+            self.erasures.erase_for_home(&user, &erasure).await?;
+        }
+        Ok(RpcReply::exported(&FormerErasureAnswer { had_user }))
+    }
+
+    async fn build_handover(
+        &self,
+        user: &LocalUser<'_>,
+        new_home: &DomainId,
+    ) -> Result<Handover, Failure> {
+        let Some(FormerUser { record, reach }) = self.read_former_user(user).await? else {
+            return Ok(Handover::default());
+        };
+        let signals = self.scan_events(user, |events| events.count_signals()).await?;
+        let hash = |parts: &[&[u8]]| {
+            sha256_of(&[user.key.as_bytes().as_slice(), &parts.concat()].concat())
+        };
+        // A block keeps its id in each attempt. So a repeated move does not undo an unblock at the new home.
+        let to_instruction = |BlockedItem { item, at }: &BlockedItem| Instruction {
+            id: format!(
+                "moved-{}",
+                URL_SAFE_NO_PAD.encode(hash(&[&at.0.to_le_bytes(), item.as_str().as_bytes()]))
+            ),
+            item: item.to_string(),
+            ..Instruction::default()
+        };
+        let handover = Handover {
+            fingerprint: Vec::new(),
+            consent: record.consent.consent.to_string(),
+            sensitive: record.consent.sensitive.to_string(),
+            toggle: record.consent.toggle.to_string(),
+            asked_ms: record.consent.asked_at.0,
+            blocks: record.blocked_items.iter().map(to_instruction).collect(),
+            slices: record.slices.iter().map(DomainId::to_string).collect(),
+            has_history: signals > 0 || record.interests != DeclaredInterests::default(),
+            is_in_reach: reach.contains(new_home),
+        };
+        let interests = interests_to_page(record.interests).encode_to_vec();
+        let fingerprint = hash(&[&signals.to_le_bytes(), &handover.encode_to_vec(), &interests]);
+        Ok(Handover { fingerprint: fingerprint.to_vec(), ..handover })
+    }
+
+    /// Returns `None` for an unknown user, and for a visitor's slice, which stays where it is.
+    async fn read_former_user(&self, user: &LocalUser<'_>) -> Result<Option<FormerUser>, Failure> {
+        let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
+        let facts =
+            read::read_request_facts(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
+        let facts = facts.as_ref().map(|facts| self.context.open_local(facts)).transpose()?;
+        let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.home));
+        // Only a home stores these.
+        let has_choices = record.consent != ConsentState::default()
+            || record.interests != DeclaredInterests::default();
+        let here = self.context.domain();
+        let reach =
+            match law.as_ref().and_then(|law| Some((law.home.domain.as_ref()?, &law.home.reach))) {
+                Some((home, reach)) if home == here => Some(reach.clone()),
+                Some(_) if !has_choices => return Ok(None),
+                _ => self.find_common_reach(here),
+            };
+        let no_pack = || Failure::new(ErrorKind::Unavailable, "no pack of this domain is in force");
+        Ok(Some(FormerUser { record, reach: reach.ok_or_else(no_pack)? }))
+    }
+}
+
+fn interests_to_page(interests: DeclaredInterests) -> HistoryPage {
+    let DeclaredInterests { categories, creators, languages } = interests;
+    HistoryPage { categories, creators, languages, ..HistoryPage::default() }
+}

@@ -1,0 +1,151 @@
+//! Fetches a user's events and interests from a former home, and stores those that the new law links.
+
+use std::collections::BTreeSet;
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_core::limits;
+use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::HistoryPage;
+use bailiwick_proto::store::EventRow;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use prost::Message as _;
+
+use super::{UserMove, unfinished_move, unreadable_answer};
+use crate::blobs::sha256_of;
+use crate::service::remote_domain::HISTORY_METHOD_ID;
+use crate::users::read::EventReader;
+use crate::users::{CommandTime, EventKind, UserEvent, UserRecord};
+
+const DAY_MS: i64 = 24 * 3600 * 1000;
+const NOT_LINKED: &str =
+    "the new home may not store some events or interests with your present choices";
+const TOO_OLD: &str = "some events are older than the law of the new home keeps them";
+const ERASED_HERE: &str =
+    "some events are from before an erasure at the new home, or a move away from it";
+const TOO_MANY: &str = "the interests of both homes are too many for one list";
+
+/// The part of a history that came along, and the reasons for the rest.
+#[derive(Default)]
+pub(super) struct MovedHistory {
+    pub(super) events: u32,
+    pub(super) left_behind: BTreeSet<&'static str>,
+}
+
+impl UserMove<'_> {
+    pub(super) async fn fetch_history(&self, domain: &DomainId) -> Result<MovedHistory, Failure> {
+        let (mut moved, mut next) = (MovedHistory::default(), Some(Vec::new()));
+        let mut logged = None;
+        while let Some(after) = next {
+            // Each page is decided anew, since the user may withdraw during a long move.
+            let record = self.read_record().await?;
+            let stored = self.service.events.facts_at_home(self.caller);
+            let facts = stored.to_request_facts(&record.consent);
+            let decision =
+                decide_with(&self.service.context.resolve_law(&stored.home, &stored.home), &facts);
+            self.service.context.require_policy_lease()?;
+            if logged.replace(facts) != Some(facts) {
+                self.service.users.log_user_decision(
+                    "move",
+                    Some(self.user.key),
+                    (&stored.home, &stored.home),
+                    &facts,
+                    &decision,
+                )?;
+            }
+            if decision.trace.storable_signals.intersection(SignalSet::STORED).is_empty() {
+                moved.left_behind.insert(NOT_LINKED);
+                break;
+            }
+            let request = self.build_request(after);
+            let page = self.client.ask_domain(domain, HISTORY_METHOD_ID, &request).await;
+            let page: HistoryPage = page.ok_or_else(|| unfinished_move(domain))?;
+            moved.left_behind.extend(self.add_interests(&page, &record, &decision).await?);
+            let events = self.select_events(&page, &record, &decision, &mut moved)?;
+            let outcome =
+                self.service.events.store_moved_events(self.caller, &events, &decision).await?;
+            moved.events += outcome.accepted + outcome.duplicates;
+            moved.left_behind.extend((outcome.erased > 0).then_some(ERASED_HERE));
+            next = page.next;
+        }
+        Ok(moved)
+    }
+
+    /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
+    fn select_events(
+        &self,
+        page: &HistoryPage,
+        record: &UserRecord,
+        decision: &Decision,
+        moved: &mut MovedHistory,
+    ) -> Result<Vec<UserEvent>, Failure> {
+        let days = i64::from(decision.policy.limits.get(LimitKind::EventsDays));
+        let (shard, oldest) = (self.user.shard, self.service.context.now().plus_ms(-days * DAY_MS));
+        let stored = EventReader::open(shard.group.reader(), &shard.cipher, &self.user.key)?;
+        let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
+        let mut selected = Vec::new();
+        for row in &page.events {
+            let mut event =
+                UserEvent::from_row(&EventRow::decode(row.as_slice()).map_err(unreadable_answer)?)?;
+            let is_linked = matches!(
+                self.service.events.place_event(decision, &event),
+                EventPlacement::Linked(_)
+            );
+            let obstacle =
+                (!is_linked).then_some(NOT_LINKED).or((event.at < oldest).then_some(TOO_OLD));
+            // The blocks have come already. A dislike that still holds is a rating as well.
+            let is_rating = event.kind == EventKind::Dislike
+                && blocked.contains(&event.item)
+                && obstacle.is_none();
+            if event.kind.is_instruction() && !is_rating {
+                continue;
+            }
+            // An app may have used the same id for another event at the new home.
+            if stored.has_other_event(&event)? {
+                event.id = format!("moved-{}", URL_SAFE_NO_PAD.encode(sha256_of(row)))
+                    .parse()
+                    .map_err(unreadable_answer)?;
+            }
+            match obstacle {
+                _ if stored.has_event(&event)? => moved.events += 1,
+                Some(reason) => _ = moved.left_behind.insert(reason),
+                None => selected.push(event),
+            }
+        }
+        Ok(selected)
+    }
+
+    /// Adds the page's interests to those at the new home. Returns the reason if they stay behind.
+    async fn add_interests(
+        &self,
+        page: &HistoryPage,
+        record: &UserRecord,
+        decision: &Decision,
+    ) -> Result<Option<&'static str>, Failure> {
+        let mut joined = record.interests.clone();
+        for (own, former) in [
+            (&mut joined.categories, &page.categories),
+            (&mut joined.creators, &page.creators),
+            (&mut joined.languages, &page.languages),
+        ] {
+            let new = Vec::from_iter(former.iter().filter(|text| !own.contains(text)).cloned());
+            own.extend(new);
+            if own.len() > limits::CATEGORIES_MAX {
+                return Ok(Some(TOO_MANY));
+            }
+        }
+        if joined == record.interests {
+            return Ok(None);
+        }
+        if !decision.trace.storable_signals.contains(Signal::Explicit) {
+            return Ok(Some(NOT_LINKED));
+        }
+        let shard = self.user.shard;
+        let when =
+            CommandTime { asked_at: self.caller.asked_at, proposed_at: self.service.context.now() };
+        let build =
+            || shard.builder.put_interests(shard.group.reader(), &self.user.key, &joined, when);
+        self.service.users.propose_with_retry(shard, build).await.map(|_| None)
+    }
+}

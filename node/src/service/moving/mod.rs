@@ -1,0 +1,253 @@
+//! A user's move to another domain. The new home fetches the instructions, then the history, and last has the former
+//! home erase. Each step can be repeated, so a move keeps no state.
+//!
+//! A history that can't come along stays until the user decides. The answer can't carry it, since it passes through
+//! the new domain.
+
+mod choices;
+mod erasure;
+mod former_home;
+mod history;
+
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
+use bailiwick_core::policy::DomainSet;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{Handover, HandoverRequest, SliceErasureRequest};
+use bailiwick_proto::{v1, validate};
+use futures::future::join_all;
+
+use self::history::MovedHistory;
+use super::caller::VerifiedCaller;
+use super::remote_domain::{FORMAT, HANDOVER_METHOD_ID};
+use super::user_access::LocalUser;
+use super::{RemoteDomainClient, UserService};
+use crate::blobs::sha256_of;
+use crate::users::{UserRecord, read};
+
+/// A former home may have to read a million events for one answer.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+const BARRED: &str = "the law of the former home bars sending events and interests to the new one";
+const ADVICE: &str = "The former home keeps your data for now. GET /v1/me/export/local at its edge returns them. \
+    A move with `erase_rest` erases them, and so does DELETE /v1/me.";
+
+/// One attempt to move a user to this domain.
+struct UserMove<'a> {
+    service: &'a UserService,
+    caller: &'a VerifiedCaller,
+    user: LocalUser<'a>,
+    client: RemoteDomainClient,
+    erase_rest: bool,
+}
+
+impl UserService {
+    pub(super) async fn move_user(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::MoveRequest,
+    ) -> Result<v1::MoveResponse, Failure> {
+        let user = self.users.require_local_user(caller)?;
+        let (domains, not_asked) = self.choose_domains(caller, request)?;
+        let client = self.users.remote_domains.with_timeout(CALL_TIMEOUT);
+        let attempt =
+            UserMove { service: self, caller, user, client, erase_rest: request.erase_rest };
+        let mut answer = v1::MoveResponse {
+            not_asked: not_asked.iter().map(DomainId::to_string).collect(),
+            ..v1::MoveResponse::default()
+        };
+        let asked = attempt.build_request(Vec::new());
+        let calls = Vec::from_iter(domains.iter().map(|domain| {
+            attempt.client.ask_domain::<Handover>(domain, HANDOVER_METHOD_ID, &asked)
+        }));
+        let mut handovers = Vec::new();
+        for (domain, handover) in domains.iter().zip(join_all(calls).await) {
+            match handover {
+                None => answer.unreachable.push(domain.to_string()),
+                Some(handover) if handover.fingerprint.is_empty() => {}
+                Some(handover) => handovers.push((domain, handover)),
+            }
+        }
+        if handovers.is_empty() && !answer.unreachable.is_empty() {
+            let words = format!(
+                "nothing has moved, since these domains did not answer: {}; try again later",
+                answer.unreachable.join(", ")
+            );
+            return Err(Failure::new(ErrorKind::Unavailable, words));
+        }
+        // INVARIANT: all instructions are stored before any history is, and before any former home erases.
+        for (_, handover) in &handovers {
+            attempt.adopt_instructions(handover).await.map_err(mark_half_done)?;
+        }
+        for (domain, handover) in handovers {
+            let former = attempt.leave_home(domain, handover).await;
+            if !former.as_ref().is_ok_and(|former| former.erased) {
+                self.record_slice(&attempt.user, domain).await.map_err(mark_half_done)?;
+            }
+            answer.former_homes.push(former.map_err(mark_half_done)?);
+        }
+        let consent = attempt.read_record().await.map_err(mark_half_done)?.consent;
+        answer.consent = Some(self.consent_to_proto(caller, &attempt.user, &consent, None));
+        answer.done =
+            answer.unreachable.is_empty() && answer.former_homes.iter().all(|former| former.erased);
+        Ok(answer)
+    }
+
+    /// Returns the domains to ask, and the others. Without `from`, data must be allowed to flow in one direction at least.
+    fn choose_domains(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::MoveRequest,
+    ) -> Result<(Vec<DomainId>, Vec<DomainId>), Failure> {
+        let here = self.context.domain();
+        let others = self.users.remote_domains.list_other_domains(here).into_iter();
+        if let Some(place) = validate::parse_former_home(request)? {
+            let unknown = || {
+                Failure::invalid_field("from", "from has no pack; write a code such as DE or US-CA")
+            };
+            let named =
+                self.context.resolve_law(&place, &place).home.domain.clone().ok_or_else(unknown)?;
+            return Ok(others.partition(|domain| *domain == named));
+        }
+        let law = self.context.resolve_law(caller.home(), caller.home());
+        Ok(others.partition(|domain| {
+            law.home.reach.contains(domain)
+                || self.find_common_reach(domain).is_some_and(|reach| reach.contains(here))
+        }))
+    }
+
+    /// Returns the domains that all packs of a domain reach.
+    fn find_common_reach(&self, domain: &DomainId) -> Option<DomainSet> {
+        let view = self.control.view();
+        let laws =
+            view.packs.packs().map(|file| self.context.resolve_law(file.pack(), file.pack()));
+        let own = laws.filter(|law| law.home.domain.as_ref() == Some(domain));
+        own.map(|law| law.home.reach.clone()).reduce(|common, reach| common.intersection(&reach))
+    }
+
+    /// Reads a user's rows as the group's leader has them.
+    async fn read_newest_record(
+        &self,
+        user: &LocalUser<'_>,
+    ) -> Result<Option<UserRecord>, Failure> {
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let found = read::read_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
+        found.map(|record| self.context.open_local(&record).cloned()).transpose()
+    }
+}
+
+impl UserMove<'_> {
+    fn build_request(&self, after: Vec<u8>) -> HandoverRequest {
+        HandoverRequest {
+            format: FORMAT,
+            token: self.caller.token.clone().unwrap_or_default(),
+            after,
+        }
+    }
+
+    async fn read_record(&self) -> Result<UserRecord, Failure> {
+        Ok(self.service.read_newest_record(&self.user).await?.unwrap_or_default())
+    }
+
+    async fn adopt_instructions(&self, handover: &Handover) -> Result<(), Failure> {
+        match self.adopt_choices(handover, false).await {
+            // The user has chosen meanwhile, or returns to a domain that has erased them.
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                self.adopt_choices(handover, true).await?
+            }
+            outcome => outcome?,
+        }
+        if self
+            .service
+            .events
+            .store_foreign_instructions(self.caller, &handover.blocks)
+            .await?
+            .erased
+            > 0
+        {
+            return Err(Failure::new(ErrorKind::Stale, "this person was erased during the move"));
+        }
+        for domain in &handover.slices {
+            let domain: DomainId = domain.parse().map_err(unreadable_answer)?;
+            if domain != *self.service.context.domain() {
+                self.service.record_slice(&self.user, &domain).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn adopt_choices(&self, handover: &Handover, is_asked_now: bool) -> Result<(), Failure> {
+        let merged = choices::merge_choices(handover, &self.read_record().await?.consent);
+        let Some(mut patch) = merged.map_err(unreadable_answer)? else { return Ok(()) };
+        if is_asked_now {
+            patch.asked_at = patch.asked_at.max(self.caller.asked_at);
+        }
+        let (shard, now) = (self.user.shard, self.service.context.now());
+        let build = || shard.builder.put_consent(shard.group.reader(), &self.user.key, patch, now);
+        self.service.users.propose_with_retry(shard, build).await.map(drop)
+    }
+
+    /// Fetches the history. The former home erases if nothing is left, or if the user gives up the rest.
+    async fn leave_home(
+        &self,
+        domain: &DomainId,
+        handover: Handover,
+    ) -> Result<v1::FormerHome, Failure> {
+        let moved = match (handover.has_history, handover.is_in_reach) {
+            (false, _) => MovedHistory::default(),
+            (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
+            (true, true) => self.fetch_history(domain).await?,
+        };
+        let erased = self.erase_rest || moved.left_behind.is_empty();
+        if erased {
+            let asked = self.caller.asked_at;
+            let erasure = SliceErasureRequest {
+                format: FORMAT,
+                token: self.caller.token.clone().unwrap_or_default(),
+                receipt: sha256_of(&self.service.users.shards.erasure_id(&self.user.key, asked))
+                    .to_vec(),
+                asked_ms: asked.0,
+            };
+            let confirmed =
+                self.client.erase_former_home(domain, erasure, Some(handover.fingerprint)).await;
+            confirmed.ok_or_else(|| unfinished_move(domain))?;
+        }
+        Ok(v1::FormerHome {
+            domain: domain.to_string(),
+            edge: self
+                .service
+                .control
+                .view()
+                .domains
+                .get(domain)
+                .and_then(|found| found.edge_url.clone()),
+            blocked: u32::try_from(handover.blocks.len()).unwrap_or(u32::MAX),
+            events: moved.events,
+            left_behind: moved.left_behind.into_iter().map(String::from).collect(),
+            erased,
+            advice: (!erased).then(|| ADVICE.to_owned()),
+        })
+    }
+}
+
+/// `unavailable` would promise that nothing was stored.
+fn mark_half_done(failure: Failure) -> Failure {
+    match failure.kind {
+        ErrorKind::Unavailable | ErrorKind::Overloaded => {
+            Failure { kind: ErrorKind::Uncertain, ..failure }
+        }
+        _ => failure,
+    }
+}
+
+fn unfinished_move(domain: &DomainId) -> Failure {
+    let words =
+        format!("the move from domain {domain} is not finished; nothing is lost, so send it again");
+    Failure::new(ErrorKind::Uncertain, words)
+}
+
+/// The error itself could show a personal value.
+fn unreadable_answer<E>(_: E) -> Failure {
+    Failure::new(ErrorKind::Broken, "the answer of the former home can't be read")
+}
