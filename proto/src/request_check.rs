@@ -3,6 +3,7 @@
 //! A router applies both before it forwards a request, and the node applies them again. Both read the same tables, so
 //! neither refuses a call that the other allows.
 
+use bailiwick_core::limits::VECTOR_DIMENSIONS_MAX;
 use prost::Message;
 
 use crate::call_version::CallVersion;
@@ -51,7 +52,7 @@ const ANY_STAFF: AccessRule =
 const OPERATE_CLUSTER: AccessRule = AccessRule::Scoped(&[TokenScope::ClusterAdmin]);
 
 /// The rule of each method of `bailiwick.v1`.
-pub const ACCESS_RULES: [(&str, AccessRule); 35] = [
+pub const ACCESS_RULES: [(&str, AccessRule); 36] = [
     ("Recommendations/Recommend", AccessRule::Open(TokenScope::Recommend)),
     ("Events/Record", AccessRule::Scoped(&[TokenScope::Events])),
     ("Imports/Events", IMPORT_EVENTS),
@@ -65,6 +66,7 @@ pub const ACCESS_RULES: [(&str, AccessRule); 35] = [
     ("Person/GetErasure", USER_CONTROLS),
     ("Person/ExportLocal", USER_CONTROLS),
     ("Person/MoveHome", USER_CONTROLS),
+    ("Items/ResizeVectors", CHANGE_CATALOG),
     ("Items/Put", CHANGE_CATALOG),
     ("Items/Get", AccessRule::Token),
     ("Items/Patch", CHANGE_CATALOG),
@@ -116,6 +118,7 @@ public_requests! {
     v1::EraseRequest => "Person/Erase",
     v1::GetErasureRequest => "Person/GetErasure",
     v1::MoveRequest => "Person/MoveHome",
+    v1::ResizeVectorsRequest => "Items/ResizeVectors",
     tonic::Streaming<v1::Item> => "Items/Put",
     v1::GetItemRequest => "Items/Get",
     v1::PatchItemRequest => "Items/Patch",
@@ -168,6 +171,10 @@ checked_requests! {
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     DeleteItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     PatchItemRequest: |r| validate::validate_item_patch(r).map(drop);
+    ResizeVectorsRequest: |r| match r.dimensions as usize {
+        1..=VECTOR_DIMENSIONS_MAX => Ok(()),
+        _ => Err(Failure::invalid_field("dimensions", format!("dimensions must be 1 to {VECTOR_DIMENSIONS_MAX}"))),
+    };
     ResolveHomesRequest: validate::validate_homes;
     ClusterStatusRequest: |_| Ok(());
     LawStatusRequest: |_| Ok(());

@@ -41,6 +41,8 @@ pub enum Operation {
     ExportLocal,
     /// Bringing the user's data to a new home.
     MoveHome,
+    /// Changing the length of the items' vectors.
+    ResizeVectors,
     /// Uploading items.
     PutItems,
     /// Reading one item.
@@ -102,7 +104,7 @@ pub(crate) enum RouteClass {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::Recommend,
         Self::RecordEvents,
         Self::ImportEvents,
@@ -116,6 +118,7 @@ impl Operation {
         Self::GetErasure,
         Self::ExportLocal,
         Self::MoveHome,
+        Self::ResizeVectors,
         Self::PutItems,
         Self::GetItem,
         Self::PatchItem,
@@ -167,6 +170,7 @@ impl Operation {
                 (M::GET, "/v1/me/export/local", "Person/ExportLocal", "export_local")
             }
             Self::MoveHome => (M::POST, "/v1/me/move", "Person/MoveHome", "move_home"),
+            Self::ResizeVectors => (M::PUT, "/v1/vectors", "Items/ResizeVectors", "resize_vectors"),
             Self::PutItems => (M::PUT, "/v1/items", "Items/Put", "put_items"),
             Self::GetItem => (M::GET, "/v1/items/{item}", "Items/Get", "get_item"),
             Self::PatchItem => (M::PATCH, "/v1/items/{item}", "Items/Patch", "patch_item"),
@@ -252,6 +256,7 @@ impl Operation {
             | Self::DeleteItem
             | Self::StartLearning
             | Self::MoveHome
+            | Self::ResizeVectors
             | Self::RollBackModel => CallEffect::Write,
             Self::Law(operation) if operation.is_signed() => CallEffect::Write,
             _ => CallEffect::Read,
@@ -273,6 +278,7 @@ impl Operation {
             Self::PutItems => reference_schema::<v1::Item>(schemas),
             Self::PatchItem => reference_schema::<v1::PatchItemRequest>(schemas),
             Self::MoveHome => reference_schema::<v1::MoveRequest>(schemas),
+            Self::ResizeVectors => reference_schema::<v1::ResizeVectorsRequest>(schemas),
             Self::PutConsent => reference_schema::<v1::PutConsentRequest>(schemas),
             Self::PutInterests => reference_schema::<v1::PutInterestsRequest>(schemas),
             Self::StartLearning => reference_schema::<v1::StartLearningRequest>(schemas),
@@ -293,6 +299,7 @@ impl Operation {
             Self::Export => reference_schema::<v1::ExportResponse>(schemas),
             Self::ExportLocal => reference_schema::<v1::ExportResponse>(schemas),
             Self::MoveHome => reference_schema::<v1::MoveResponse>(schemas),
+            Self::ResizeVectors => reference_schema::<v1::ResizeVectorsResponse>(schemas),
             Self::Erase => reference_schema::<v1::ErasureReceipt>(schemas),
             Self::GetErasure => reference_schema::<v1::Erasure>(schemas),
             Self::PutItems => reference_schema::<v1::PutItemsResponse>(schemas),
@@ -346,6 +353,7 @@ impl Operation {
             | Self::ResolveHomes
             | Self::PatchItem
             | Self::MoveHome
+            | Self::ResizeVectors
             | Self::Echo => BodyKind::Message,
             Self::Law(operation) if operation.is_signed() => BodyKind::Message,
             _ => BodyKind::Nothing,
@@ -381,6 +389,7 @@ impl Operation {
             | Self::ImportEvents
             | Self::Export
             | Self::ExportLocal
+            | Self::ResizeVectors
             | Self::Law(LawOperation::GetEffect) => default.max(Duration::from_secs(30)),
             // The leader of the control group may be far away, and all nodes report the model that they use.
             Self::StartLearning | Self::LearningStatus | Self::RollBackModel | Self::Law(_) => {

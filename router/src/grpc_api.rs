@@ -281,6 +281,13 @@ impl Items for GrpcApi {
         self.upload_stream::<ItemReport>(request).await
     }
 
+    async fn resize_vectors(
+        &self,
+        request: Request<v1::ResizeVectorsRequest>,
+    ) -> GrpcResult<v1::ResizeVectorsResponse> {
+        self.forward(request).await
+    }
+
     async fn patch(
         &self,
         request: Request<v1::PatchItemRequest>,

@@ -72,6 +72,9 @@ impl RouterState {
                 forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
             }
             Operation::MoveHome => forward!(input.parse_body::<v1::MoveRequest>()? => MoveResponse),
+            Operation::ResizeVectors => {
+                forward!(input.parse_body::<v1::ResizeVectorsRequest>()? => ResizeVectorsResponse)
+            }
             Operation::ResolveHomes => {
                 forward!(input.parse_body::<v1::ResolveHomesRequest>()? => ResolveHomesResponse)
             }

@@ -26,6 +26,8 @@ pub(super) struct CatalogState {
     /// The number of rows by origin.
     pub(super) origin_counts: BTreeMap<String, usize>,
     pub(super) item_index: Option<Arc<LiveIndex>>,
+    /// The vectors whose length is not the index's. They count again if the catalog returns to it.
+    pub(super) idle_vectors: BTreeMap<RowId, Box<[f32]>>,
     /// The latest generation of the index that the group has published.
     pub(super) published_generation: Option<Arc<GenerationManifest>>,
     pub(super) model_binding: Option<ModelBinding>,
@@ -95,6 +97,7 @@ impl CatalogState {
                 self.published_generation =
                     GenerationManifest::decode(value.clone()).ok().map(Arc::new);
             }
+            (Some(CatalogRowKind::Generation), None) => self.published_generation = None,
             (Some(CatalogRowKind::Item), Some(value)) => match ItemRow::decode(value.clone()) {
                 Ok(row) => self.put_item(row),
                 Err(error) => tracing::error!(%error, "an item row can't be read"),
@@ -114,12 +117,29 @@ impl CatalogState {
             return;
         }
         let default = IndexOptions::default();
-        let options =
-            IndexOptions { unmerged_max: default.unmerged_max.max(self.initial_rows), ..default };
+        let options = IndexOptions {
+            unmerged_max: default.unmerged_max.max(self.initial_rows).max(self.item_count),
+            ..default
+        };
         let index = rows::row_to_space(row).and_then(|space| LiveIndex::new(space, options));
         match index {
-            Ok(index) => self.item_index = Some(Arc::new(index)),
+            Ok(index) => self.replace_index(index),
             Err(error) => tracing::error!(%error, "the catalog's vector space can't be opened"),
+        }
+    }
+
+    /// Fills a new index with the vectors that have its length.
+    fn replace_index(&mut self, index: LiveIndex) {
+        self.item_index = Some(Arc::new(index));
+        let mut vectors = std::mem::take(&mut self.idle_vectors);
+        let entries = (0..).zip(&mut self.entries);
+        vectors
+            .extend(entries.filter_map(|(at, entry)| Some((at, entry.as_mut()?.vector.take()?))));
+        for (at, vector) in vectors {
+            let vector = self.put_vector(at, &vector);
+            if let Some(Some(entry)) = self.entries.get_mut(at as usize) {
+                entry.vector = vector;
+            }
         }
     }
 
@@ -137,7 +157,8 @@ impl CatalogState {
 
     fn put_vector(&mut self, at: RowId, vector: &[f32]) -> Option<Box<[f32]>> {
         let index = self.item_index.as_ref()?;
-        if vector.is_empty() {
+        if vector.len() != index.space().dimensions {
+            self.idle_vectors.extend((!vector.is_empty()).then(|| (at, vector.into())));
             index.remove(at);
             return None;
         }
@@ -184,6 +205,7 @@ impl CatalogState {
     }
 
     fn unindex(&mut self, at: RowId) {
+        self.idle_vectors.remove(&at);
         let Some(Some(old)) = self.entries.get(at as usize) else { return };
         if let Some(rank) = old.metadata.editorial_rank {
             self.editorial_rows.remove(&(rank, old.metadata.id.clone()));

@@ -14,7 +14,7 @@ use bailiwick_raft::store::machine::{
 };
 use prost::Message as _;
 
-use super::rows::{FORMAT, SPACE_KEY, item_key, row_to_metadata, space_to_row};
+use super::rows::{FORMAT, GENERATION_KEY, SPACE_KEY, item_key, row_to_metadata, space_to_row};
 use crate::catalog::index_manifest;
 use crate::catalog::view::ItemCatalog;
 
@@ -43,7 +43,7 @@ pub(super) fn read_space(view: &StateView<'_>) -> Option<SpaceRow> {
     SpaceRow::decode(view.get(SPACE_KEY)?.as_ref()).ok()
 }
 
-/// Returns the dimensions of the vector space. The first vector fixes them.
+/// Returns the dimensions of the vector space. The first vector sets them.
 fn read_dimensions(view: &StateView<'_>) -> Option<u32> {
     read_space(view).map(|space| space.dimensions)
 }
@@ -58,9 +58,10 @@ fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
     }
     let found = u32::try_from(item.vector.len()).unwrap_or(u32::MAX);
     match dimensions {
-        Some(wanted) if found != 0 && found != wanted => {
-            Err(format!("the vector has {found} dimensions, the catalog's have {wanted}"))
-        }
+        Some(wanted) if found != 0 && found != wanted => Err(format!(
+            "the vector has {found} dimensions, the catalog's have {wanted}; \
+             to change to this length, send PUT /v1/vectors with {{\"dimensions\": {found}}}"
+        )),
         _ if item.encoded_len() > limits::VALUE_BYTES_MAX => Err(format!(
             "the item has {} bytes, at most {} fit",
             item.encoded_len(),
@@ -99,7 +100,28 @@ fn put_space(dimensions: u32, view: &mut StateView<'_>) -> Result<(), String> {
 
 fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
     let stored = view.get(&item_key(&hide.item)).and_then(|row| ItemRow::decode(row).ok());
-    put_items(stored.map(|row| ItemRow { hidden: hide.hidden, ..row }).into_iter().collect(), view)
+    // The item may have a vector of an earlier length.
+    let row = stored
+        .map(|row| ItemRow { hidden: hide.hidden, ..row })
+        .filter(|row| check_item(row, None).is_ok());
+    let is_put =
+        row.is_some_and(|row| view.put(&item_key(&hide.item), row.encode_to_vec()).is_ok());
+    CatalogOutcome { changed: u32::from(is_put), ..CatalogOutcome::default() }
+}
+
+/// Changes the vector space. The items' rows stay as they are, so the change can be taken back.
+fn resize_vectors(dimensions: u32, view: &mut StateView<'_>) -> CatalogOutcome {
+    if !(1..=limits::VECTOR_DIMENSIONS_MAX).contains(&(dimensions as usize)) {
+        return refused_outcome("no vector has this length");
+    }
+    if read_dimensions(view) == Some(dimensions) {
+        return CatalogOutcome::default();
+    }
+    view.delete(GENERATION_KEY);
+    match put_space(dimensions, view) {
+        Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
+        Err(reason) => refused_outcome(&reason),
+    }
 }
 
 fn delete_item(item: &str, view: &mut StateView<'_>) -> CatalogOutcome {
@@ -126,6 +148,7 @@ impl StateMachine for CatalogMachine {
         let outcome = match decode_catalog_command(command) {
             Ok(Command::PutItems(put)) => put_items(put.items, view),
             Ok(Command::HideItem(hide)) => hide_item(&hide, view),
+            Ok(Command::ResizeVectors(dimensions)) => resize_vectors(dimensions, view),
             Ok(Command::DeleteItem(delete)) => delete_item(&delete.item, view),
             Ok(Command::NameGeneration(naming)) => {
                 match index_manifest::publish_manifest(naming, at.index, view) {

@@ -2,7 +2,7 @@
 
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{
-    CatalogCommand, DeleteItem, GenerationManifest, NameGeneration, SpaceRow,
+    CatalogCommand, DeleteItem, GenerationManifest, HideItem, NameGeneration, SpaceRow,
 };
 use prost::Message as _;
 
@@ -92,4 +92,28 @@ fn nobody_names_a_generation_through_another() {
     // If a protobuf field comes twice, the last one counts. That holds here as in the state machine.
     assert!(check_catalog_proposal(&peer, &[delete.clone(), naming.clone()].concat()).is_err());
     assert!(check_catalog_proposal(&peer, &[naming, delete].concat()).is_err());
+}
+
+#[test]
+fn vectors_change_their_length_and_may_change_back() {
+    for is_restarted in [false, true] {
+        let mut replica = replica();
+        let check = |replica: &CatalogReplica, vector: &[f32], expected: &str| {
+            if is_restarted {
+                replica.reload();
+            }
+            let found = replica.find_nearest(vector, 5);
+            assert_eq!(Vec::from_iter(found.iter().map(|(item, _)| item.as_str())), [expected]);
+        };
+        assert_eq!(name(&mut replica, good()), "");
+        assert_eq!(replica.apply(Change::ResizeVectors(3)).changed, 1);
+        assert!(replica.catalog.published_generation().is_none());
+        replica.put_items([test_item("a", &[1.0, 0.0, 0.0])]);
+        let show = HideItem { item: "b".into(), hidden: false };
+        assert_eq!(replica.apply(Change::HideItem(show)).changed, 1);
+        assert_eq!(replica.apply(Change::ResizeVectors(3)).changed, 0);
+        check(&replica, &[1.0, 1.0, 1.0], "a");
+        replica.apply(Change::ResizeVectors(2));
+        check(&replica, &[1.0, 1.0], "b");
+    }
 }

@@ -7,6 +7,7 @@ use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, HideItem, PutItems};
 use bailiwick_proto::v1::items_server::Items;
@@ -51,6 +52,20 @@ impl Items for CatalogService {
         // The item may have been put a moment ago. Without a leader, this replica's state counts.
         let _ = self.catalog_group()?.read_barrier(self.context.time_limits.read_timeout).await;
         Ok(Response::new(self.get_item(&request.item)?))
+    }
+
+    async fn resize_vectors(
+        &self,
+        request: Request<v1::ResizeVectorsRequest>,
+    ) -> RpcResult<v1::ResizeVectorsResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+        request.check()?;
+        self.catalog_group()?.require_log_version(LogVersion::FOURTH)?;
+        let (committed, _) =
+            self.change_catalog(Change::ResizeVectors(request.dimensions), &allowed_by).await?;
+        let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
+        Ok(Response::new(v1::ResizeVectorsResponse { revision: revision.unwrap_or_default() }))
     }
 
     async fn patch(

@@ -195,6 +195,7 @@ fn good_body(operation: Operation) -> &'static str {
         Operation::PutConsent => r#"{"consent": "granted"}"#,
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
+        Operation::ResizeVectors => r#"{"dimensions": 3}"#,
         Operation::Law(law) if law.is_signed() => {
             r#"{"statement": "{}", "key": "k", "signature": "s"}"#
         }
