@@ -123,6 +123,8 @@ exports! {
     peer::Handover,
     peer::FormerErasureRequest,
     peer::FormerErasureAnswer,
+    peer::InstructionNotice,
+    peer::InstructionAnswer,
     peer::StatusRequest,
     peer::LearnAsk,
     peer::LearnTell,

@@ -7,10 +7,12 @@
 )]
 
 use std::io::Write as _;
+use std::time::Duration;
 
 use bailiwick::client::ApiClient;
 use bailiwick::dev::TokenArgs;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::wait::eventually;
 use flate2::write::GzEncoder;
 use http::header::CONTENT_ENCODING;
 use serde_json::{Value, json};
@@ -173,4 +175,30 @@ async fn a_long_export_has_all_events_in_order_and_the_decisions() {
     assert_eq!((&export["missing_nodes"], export.get("next_page")), (&json!([]), None));
     let other = call(&log_in("not-bea", "US-CA", "us"), "GET /v1/me/export", &[]).await;
     assert_eq!(other["decisions"], json!([]));
+}
+
+#[tokio::test]
+async fn a_block_from_abroad_holds_at_home() {
+    for consent in ["none", "granted"] {
+        let [home, abroad] =
+            ["us", "eu"].map(|edge| log_in(&format!("visitor-{consent}"), "US-CA", edge));
+        call(&home, "PUT /v1/me/consent", &[json!({"consent": consent})]).await;
+        for (kind, expected) in [("dislike", json!(["v1"])), ("unblock", json!([]))] {
+            let events = json!({"events": [{"id": kind, "item": "v1", "kind": kind}]});
+            let tell = || async {
+                let (_, found) = send(&abroad, "POST /v1/events", events.to_string()).await;
+                if found["errors"] == json!([]) { Ok(found) } else { Err(found.to_string()) }
+            };
+            let (found, _) = eventually("home takes it", Duration::from_secs(60), tell).await;
+            assert_eq!(
+                found["accepted"].as_u64().unwrap() + found["duplicates"].as_u64().unwrap(),
+                1
+            );
+            assert_eq!(
+                call(&home, "GET /v1/me/export", &[]).await["blocked"],
+                expected,
+                "{consent}"
+            );
+        }
+    }
 }

@@ -143,3 +143,29 @@ pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> V
     };
     ranking.explored_rows.iter().filter_map(to_proto).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::ItemCatalog;
+
+    #[test]
+    fn an_item_without_a_title_leaves_no_gap_in_a_reason() {
+        for (title, expected) in [
+            ("Dune", "because you liked Dune"),
+            ("", "because of what you liked"),
+            (" ", "because of what you liked"),
+        ] {
+            let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };
+            let catalog = ItemCatalog::standalone(None, vec![item]);
+            let score = SourceScore {
+                source: SeedItems::PROFILE[0],
+                signal: None,
+                score: 1.0,
+                explanation_item: Some(0),
+            };
+            let why = reason_to_proto(&score, &catalog.view(), HistoryDisclosure::Named);
+            assert_eq!((why.text.as_str(), why.from()), (expected, "u1"));
+        }
+    }
+}

@@ -14,8 +14,8 @@ use futures::future::BoxFuture;
 
 use super::remote_domain::{
     DECISIONS_METHOD_ID, ERASURE_METHOD_ID, FORMER_ERASURE_METHOD_ID, HANDOVER_METHOD_ID,
-    HISTORY_METHOD_ID, LEDGER_HEAD_METHOD_ID, RECEIPT_METHOD_ID, REPLAY_METHOD_ID,
-    SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID, STATUS_METHOD_ID,
+    HISTORY_METHOD_ID, INSTRUCTIONS_METHOD_ID, LEDGER_HEAD_METHOD_ID, RECEIPT_METHOD_ID,
+    REPLAY_METHOD_ID, SLICE_ERASURE_METHOD_ID, SLICE_METHOD_ID, STATUS_METHOD_ID,
 };
 use super::{ClusterService, ErasureService, LawService, UserService};
 use crate::cluster::PeerServices;
@@ -79,6 +79,9 @@ impl PeerCallHandler {
             HISTORY_METHOD_ID => self.users.send_history(from, decode_call(body)?).await,
             FORMER_ERASURE_METHOD_ID => {
                 self.users.erase_former_user(from, decode_call(body)?).await
+            }
+            INSTRUCTIONS_METHOD_ID => {
+                self.users.events.receive_instructions(decode_call(body)?).await
             }
             STATUS_METHOD_ID => Ok(RpcReply::exported(&self.cluster.local_status())),
             other => {

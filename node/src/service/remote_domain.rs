@@ -36,6 +36,8 @@ pub(super) const HANDOVER_METHOD_ID: u8 = 17;
 pub(super) const HISTORY_METHOD_ID: u8 = 18;
 /// Erases a user at a former home.
 pub(super) const FORMER_ERASURE_METHOD_ID: u8 = 19;
+/// Brings a visitor's instructions home.
+pub(super) const INSTRUCTIONS_METHOD_ID: u8 = 20;
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;

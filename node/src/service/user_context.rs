@@ -239,7 +239,7 @@ pub(super) fn build_history(
 ) -> UserHistory {
     let mut history = UserHistory { blocked: blocked.to_vec(), ..UserHistory::default() };
     let Some(record) = record else { return history };
-    // A visitor's slice has blocks that home does not know.
+    // A visitor's slice may have blocks that never reached home.
     history.blocked.extend(record.blocked_items.iter().map(|block| block.item.clone()));
     if granted.contains(Signal::Follows) {
         history.follows.clone_from(&record.profile.follows);

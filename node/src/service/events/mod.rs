@@ -10,6 +10,7 @@ mod buffered;
 mod from_abroad;
 mod import;
 mod store;
+mod visitor_instructions;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,13 +205,15 @@ impl EventService {
                 return Err(wrong_domain(domain).into());
             }
         }
-        let stored = self.store_as_decided(pending, decision).await?;
+        let mut stored = self.store_as_decided(pending, decision).await?;
+        self.send_instructions_home(caller, &pending.events, decision, &mut stored).await;
         let (outcome, log_index) = stored.total();
         let revision =
             self.revisions.mint(pending.shard.group.id(), log_index).filter(|_| log_index > 0);
         let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
-            let error = "blocks and dislikes can't be kept here now; name their items in `exclude`"
+            let error = "blocks and dislikes did not reach the home's store; \
+                send them to `home_edge`, or name their items in `exclude`"
                 .to_owned();
             response.errors.push(v1::EventError { field: "events".to_owned(), error });
         }

@@ -1,0 +1,83 @@
+//! Brings a visitor's blocks home, so that they hold everywhere. A dislike travels as a block: the rating stays here.
+
+use std::time::Duration;
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{Decision, EventPlacement};
+use bailiwick_net::RpcReply;
+use bailiwick_net::token::TokenScope;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
+
+use super::EventService;
+use super::store::StoredEvents;
+use crate::service::caller::VerifiedCaller;
+use crate::service::remote_domain::{FORMAT, INSTRUCTIONS_METHOD_ID};
+use crate::users::{CommandOutcome, EventKind, UserEvent};
+
+/// The time for the way home and a write there. A router gives the whole request one second.
+const HOME_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl EventService {
+    /// Sends the instructions among a visitor's events home, and adds the outcome to `stored`.
+    pub(super) async fn send_instructions_home(
+        &self,
+        caller: &VerifiedCaller,
+        events: &[UserEvent],
+        decision: &Decision,
+        stored: &mut StoredEvents,
+    ) {
+        let here = self.context.domain();
+        let Some(home) = decision.home_domain.as_ref().filter(|home| *home != here) else { return };
+        let events = Vec::from_iter(events.iter().filter(|event| event.kind.is_instruction()));
+        if events.is_empty() {
+            return;
+        }
+        let notice = InstructionNotice {
+            format: FORMAT,
+            token: caller.token.clone().unwrap_or_default(),
+            instructions: events.iter().copied().map(event_to_instruction).collect(),
+            asked_ms: caller.asked_at.0,
+        };
+        let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT);
+        let answer: Option<InstructionAnswer> =
+            client.ask_domain(home, INSTRUCTIONS_METHOD_ID, &notice).await;
+        stored.has_lost_instructions = answer.is_none();
+        // The events in the slice are in the outcome already.
+        let in_slice = EventPlacement::Linked(here.clone());
+        let mut left: u32 = events
+            .iter()
+            .map(|event| u32::from(self.place_event(decision, event) != in_slice))
+            .sum();
+        let (answer, total) = (answer.unwrap_or_default(), &mut stored.linked.0);
+        for (sum, count) in [
+            (&mut total.accepted, answer.accepted),
+            (&mut total.duplicates, answer.duplicates),
+            (&mut total.erased, answer.past),
+        ] {
+            *sum += count.min(left);
+            left = left.saturating_sub(count);
+        }
+    }
+
+    pub(in crate::service) async fn receive_instructions(
+        &self,
+        notice: InstructionNotice,
+    ) -> Result<RpcReply, Failure> {
+        let mut caller = self.context.caller_from_token(&notice.token)?;
+        caller.require_scope(TokenScope::Events)?;
+        caller.asked_at = UnixMillis(notice.asked_ms);
+        let CommandOutcome { accepted, duplicates, erased, .. } =
+            self.store_foreign_instructions(&caller, &notice.instructions).await?;
+        Ok(RpcReply::exported(&InstructionAnswer { accepted, duplicates, past: erased }))
+    }
+}
+
+fn event_to_instruction(event: &UserEvent) -> Instruction {
+    Instruction {
+        id: event.id.as_str().to_owned(),
+        item: event.item.to_string(),
+        is_unblock: event.kind == EventKind::Unblock,
+        at_ms: Some(event.at.0),
+    }
+}
