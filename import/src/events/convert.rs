@@ -9,7 +9,7 @@ use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
 use crate::formats::LIST_SEPARATOR;
-use crate::values::id::{is_formatted_id, unwrap_id};
+use crate::values::id::{is_formatted_id, strip_zero_fraction, unwrap_id};
 use crate::values::kind::RowAction;
 use crate::values::number::{is_positive_count, parse_rating};
 use crate::values::text::{fold_text, present_value, to_plain_text};
@@ -274,7 +274,8 @@ impl<'a> EventConverter<'a> {
             Some(event.kind),
             value.as_deref(),
             event.at.as_deref(),
-            Some(&self.order.id),
+            // A data frame writes `17.0` in a column with gaps.
+            Some(strip_zero_fraction(&self.order.id).unwrap_or(&self.order.id)),
             own_id,
         ] {
             hash.update(part.unwrap_or_default());

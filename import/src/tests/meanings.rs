@@ -137,6 +137,7 @@ fn ids_depend_on_the_event_alone() {
     let last_id =
         |file: &str| with_file(file, |path| read_events(path, "")).unwrap().0.pop().unwrap().id;
     assert_eq!(last_id("user,item,time\na,p,1795132800"), "import-252efb37efa652a5");
+    assert_eq!(last_id("user,item,order id\na,p,17.0"), last_id("user,item,order id\na,p,17"));
     assert_eq!(
         last_id("Datum;Artikel;Kunde\n1.1.2026;q;b\n20.11.2026;p;a"),
         "import-252efb37efa652a5"

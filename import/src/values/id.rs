@@ -100,7 +100,7 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn strip_zero_fraction(id: &str) -> Option<&str> {
+pub(crate) fn strip_zero_fraction(id: &str) -> Option<&str> {
     id.strip_suffix(".0").filter(|whole| is_digits(whole))
 }
 
