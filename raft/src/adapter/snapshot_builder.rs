@@ -16,6 +16,18 @@ use crate::snapshot::{SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
 use crate::types::{Snapshot, SnapshotMeta, TypeConfig};
 
+/// A snapshot up to this size is built whenever Raft asks for one.
+const SMALL_SNAPSHOT_BYTES: u64 = 64 << 20;
+/// A larger one may copy this many bytes for each byte of new commands.
+const COPIED_BYTES_PER_LOGGED: u64 = 4;
+
+/// Returns whether the log has grown enough to pay for a copy of the whole state. With a copy after a fixed number of
+/// entries, ten times the data would take a hundred times the work.
+fn is_worth_copying(snapshot_bytes: u64, logged_bytes: u64) -> bool {
+    snapshot_bytes <= SMALL_SNAPSHOT_BYTES
+        || snapshot_bytes / COPIED_BYTES_PER_LOGGED <= logged_bytes
+}
+
 /// Builds one snapshot of a group.
 #[derive(Debug)]
 pub struct GroupSnapshotBuilder {
@@ -46,9 +58,13 @@ impl GroupSnapshotBuilder {
         Self { machine: machine.clone(), reserved: None }
     }
 
-    /// Reserves the room for a snapshot. Returns `None` if the disk can't spare it.
+    /// Reserves the room for a snapshot. Returns `None` if the disk can't spare it, or if it is too early.
     pub(super) async fn with_reserved_room(machine: &GroupStateMachine) -> Option<Self> {
         let inner = Arc::clone(&machine.inner);
+        let snapshot_bytes = inner.snapshots.current().map_or(0, |file| file.length);
+        if !is_worth_copying(snapshot_bytes, inner.logged_bytes.load(Ordering::Relaxed)) {
+            return None;
+        }
         let reserve = move || inner.snapshots.reserve_part();
         match machine.blocking_executor().run(reserve).await {
             Ok(part) => Some(Self { machine: machine.clone(), reserved: Some(part) }),
@@ -84,6 +100,7 @@ impl GroupStateMachineInner {
         let snapshot = written.map_err(File)?;
         let meta = scan.applied_state().snapshot_meta();
         drop(scan);
+        self.logged_bytes.store(0, Ordering::Relaxed);
         // openraft may now purge the log up to this snapshot. After the checkpoint, a restart need not load the
         // snapshot.
         self.parts.store.write_checkpoint().map_err(State)?;
@@ -122,5 +139,24 @@ impl RaftSnapshotBuilder<TypeConfig> for GroupSnapshotBuilder {
             built
         };
         self.machine.blocking_executor().run(build).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Raft asks after each 4 MiB of commands, and all of them become rows.
+    #[test]
+    fn the_copies_of_a_growing_state_add_up_to_a_few_times_its_size() {
+        for size in [1_u64 << 30, 100 << 30] {
+            let (mut snapshot, mut copied) = (0, 0);
+            for state in (0..size).step_by(4 << 20) {
+                if is_worth_copying(snapshot, state - snapshot) {
+                    (snapshot, copied) = (state, copied + state);
+                }
+            }
+            assert!(copied < 6 * size && snapshot > size * 3 / 4, "{copied} of {size}");
+        }
     }
 }

@@ -68,6 +68,8 @@ pub(super) struct GroupStateMachineInner {
     pub(super) snapshot_lock: Arc<Mutex<()>>,
     /// The number of snapshots that were not written.
     pub(super) declined_snapshots: AtomicU64,
+    /// The bytes of the commands since the last snapshot. A start knows only that they may be many.
+    pub(super) logged_bytes: AtomicU64,
 }
 
 impl std::fmt::Debug for GroupStateMachine {
@@ -119,6 +121,7 @@ impl GroupStateMachine {
             snapshots,
             snapshot_lock: Arc::new(Mutex::new(())),
             declined_snapshots: AtomicU64::new(0),
+            logged_bytes: AtomicU64::new(u64::MAX / 2),
         };
         inner.notify_full_reload()?;
         Ok(Self { inner: Arc::new(inner) })
@@ -271,6 +274,7 @@ impl GroupStateMachineInner {
                 EncodedOutcome::default()
             }
             EntryPayload::Normal(command) => {
+                self.logged_bytes.fetch_add(command.as_bytes().len() as u64, Ordering::Relaxed);
                 let at = CommandPosition {
                     index: entry.log_id.index,
                     term: entry.log_id.leader_id.term,
