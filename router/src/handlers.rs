@@ -37,6 +37,9 @@ impl RouterState {
     ) -> HttpResult {
         /// Forwards a request and returns the node's answer, which is of type `$answer`, as JSON.
         macro_rules! forward {
+            (body $request:ident => $answer:ident) => {
+                forward!(input.parse_body::<v1::$request>()? => $answer)
+            };
             ($request:expr => $answer:ident) => {
                 to_json_response(&self.forward::<_, v1::$answer>(admitted, &$request).await?)
             };
@@ -61,9 +64,7 @@ impl RouterState {
             Operation::GetInterests => {
                 forward!(v1::GetInterestsRequest { revision: revision() } => Interests)
             }
-            Operation::PutInterests => {
-                forward!(input.parse_body::<v1::PutInterestsRequest>()? => Interests)
-            }
+            Operation::PutInterests => forward!(body PutInterestsRequest => Interests),
             Operation::Export | Operation::ExportLocal => self.stream_export(admitted, input).await,
             Operation::Erase => {
                 build_erasure_response(&self.forward(admitted, &v1::EraseRequest {}).await?)
@@ -71,13 +72,11 @@ impl RouterState {
             Operation::GetErasure => {
                 forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
             }
-            Operation::MoveHome => forward!(input.parse_body::<v1::MoveRequest>()? => MoveResponse),
+            Operation::MoveHome => forward!(body MoveRequest => MoveResponse),
             Operation::ResizeVectors => {
-                forward!(input.parse_body::<v1::ResizeVectorsRequest>()? => ResizeVectorsResponse)
+                forward!(body ResizeVectorsRequest => ResizeVectorsResponse)
             }
-            Operation::ResolveHomes => {
-                forward!(input.parse_body::<v1::ResolveHomesRequest>()? => ResolveHomesResponse)
-            }
+            Operation::ResolveHomes => forward!(body ResolveHomesRequest => ResolveHomesResponse),
             Operation::PatchItem => forward!(parse_item_patch(input)? => PatchItemResponse),
             Operation::PutItems | Operation::ImportEvents => {
                 Err(Failure::new(ErrorKind::Broken, "an upload without lines").into())
@@ -96,14 +95,10 @@ impl RouterState {
             }
             Operation::Law(operation) => self.answer_law(operation, admitted, input).await,
             Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
-            Operation::StartLearning => {
-                forward!(input.parse_body::<v1::StartLearningRequest>()? => LearningStatus)
-            }
+            Operation::StartLearning => forward!(body StartLearningRequest => LearningStatus),
             Operation::LearningStatus => forward!(v1::LearningStatusRequest {} => LearningStatus),
-            Operation::RollBackModel => {
-                forward!(input.parse_body::<v1::RollBackModelRequest>()? => LearningStatus)
-            }
-            Operation::Echo => forward!(input.parse_body::<v1::EchoRequest>()? => EchoResponse),
+            Operation::RollBackModel => forward!(body RollBackModelRequest => LearningStatus),
+            Operation::Echo => forward!(body EchoRequest => EchoResponse),
         }
     }
 
