@@ -88,11 +88,7 @@ impl RouterState {
                 forward!(v1::DeleteItemRequest { item: input.path_parameter? } => DeleteItemResponse)
             }
             Operation::ListPolicies => to_json_response(&self.list_policies()?),
-            Operation::GetPolicy => {
-                let version = input.query.get_number("version")?;
-                let request = v1::GetPolicyRequest { pack: input.path_parameter?, version };
-                to_json_response(&self.get_policy(&request)?)
-            }
+            Operation::GetPolicy => to_json_response(&self.get_policy(&parse_pack_query(input)?)?),
             Operation::Law(operation) => self.answer_law(operation, admitted, input).await,
             Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
             Operation::StartLearning => forward!(body StartLearningRequest => LearningStatus),
@@ -171,6 +167,11 @@ impl RouterState {
             }
         }
     }
+}
+
+fn parse_pack_query(input: HttpInput) -> HandlerResult<v1::GetPolicyRequest> {
+    let version = input.query.get_number("version")?;
+    Ok(v1::GetPolicyRequest { pack: input.path_parameter?, version })
 }
 
 fn parse_item_patch(input: HttpInput) -> HandlerResult<v1::PatchItemRequest> {

@@ -21,7 +21,8 @@ impl LogVersion {
     /// Adds the event kinds `cart` and `unblock`, instructions without a profile, and a command that hides an item. A
     /// dislike blocks its item. A replica also stops at an unknown change inside a sealed body.
     pub const THIRD: Self = Self(3);
-    /// Adds signed statements to `control`, and the rows of policy model 2 to the other groups.
+    /// Adds the ledger, proofs of commands, and the rows of policy model 2. Also adds a new length of vectors, and
+    /// erasures that wait for a former home.
     pub const FOURTH: Self = Self(4);
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self::FOURTH;
