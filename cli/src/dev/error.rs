@@ -106,6 +106,9 @@ pub enum DevError {
         /// The process that is not ready, and the steps that it waits for.
         pending: String,
     },
+    /// A node in this process can't go on, for example on a full disk.
+    #[error("{0}; remove the cause and start again, the data is kept")]
+    Ended(String),
     /// The catalog rejected an item.
     #[error("item line {line} was refused: {error}")]
     ItemRejected {

@@ -86,12 +86,10 @@ async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
     let running = RunningCluster::start(&plan, &args, &shop).await?;
     let serving = prepare_and_announce(&args, &layout, &plan, &shop, data, &progress, began);
     let served = tokio::select! {
-        served = serving => served,
+        Err(error) = serving => Err(error),
+        reason = running.wait_fatal_error() => Err(DevError::Ended(reason)),
         () = stop.cancelled() => Ok(()),
     };
-    if served.is_ok() {
-        stop.cancelled().await;
-    }
     progress.finish_and_clear();
     print_line("stopping");
     running.stop(STOP_TIMEOUT).await;
@@ -117,7 +115,7 @@ async fn prepare_and_announce(
     began: Instant,
 ) -> Result<(), DevError> {
     let tokens = DevTokenMinter::open(layout)?;
-    wait::wait_until_ready(plan, progress).await?;
+    wait::wait_until_ready(plan, &tokens, progress).await?;
     let notice = match data {
         Some(data) => {
             load::upload_dataset(layout, plan, &tokens, data, progress, args.people).await?

@@ -49,7 +49,7 @@ impl TempCluster {
         let progress = create_spinner("starting nodes and routers");
         let cluster = in_process::start(&plan, None).await?;
         let tokens = DevTokenMinter::open(&layout)?;
-        wait::wait_until_ready(&plan, &progress).await?;
+        wait::wait_until_ready(&plan, &tokens, &progress).await?;
         progress.finish_and_clear();
         Ok(Self { plan, tokens, cluster, _dir: dir })
     }

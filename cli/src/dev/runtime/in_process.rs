@@ -14,6 +14,7 @@ use crate::dev::plan::{ClusterPlan, NodePlan, RouterPlan};
 pub(in crate::dev) struct InProcessCluster {
     nodes: Vec<Node>,
     routers: Vec<Router>,
+    pub(super) tasks: TaskSupervisor,
 }
 
 pub(in crate::dev) async fn start(
@@ -24,7 +25,7 @@ pub(in crate::dev) async fn start(
     let nodes = try_join_all(plan.nodes().map(|node| start_node(node, &tasks))).await?;
     let routers = plan.routers().map(|router| start_router(router, shop.clone(), &tasks));
     let routers = try_join_all(routers).await?;
-    Ok(InProcessCluster { nodes, routers })
+    Ok(InProcessCluster { nodes, routers, tasks })
 }
 
 async fn start_node(plan: &NodePlan, tasks: &TaskSupervisor) -> Result<Node, DevError> {

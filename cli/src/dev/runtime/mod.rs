@@ -47,6 +47,16 @@ impl RunningCluster {
         Ok(Self { members, port_tasks })
     }
 
+    /// Waits until a node in this process has failed for good. One in a process of its own is started again.
+    pub(super) async fn wait_fatal_error(&self) -> String {
+        match &self.members {
+            ClusterMembers::InProcess(cluster) => {
+                cluster.tasks.wait_fatal_error().await.to_string()
+            }
+            ClusterMembers::ChildProcesses(_) => std::future::pending().await,
+        }
+    }
+
     pub(super) async fn stop(self, grace: Duration) {
         self.port_tasks.shutdown(grace).await;
         match self.members {

@@ -2,13 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+use bailiwick_proto::v1;
 use indicatif::ProgressBar;
 use serde::Deserialize;
 use tokio::time::sleep;
 
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ClientError};
 use crate::dev::error::DevError;
 use crate::dev::plan::ClusterPlan;
+use crate::dev::tokens::DevTokenMinter;
 
 /// A cluster that needs longer than this has a fault.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,6 +26,7 @@ struct ReadinessReport {
 
 pub(in crate::dev) async fn wait_until_ready(
     plan: &ClusterPlan,
+    tokens: &DevTokenMinter,
     progress: &ProgressBar,
 ) -> Result<(), DevError> {
     let began = Instant::now();
@@ -45,7 +48,26 @@ pub(in crate::dev) async fn wait_until_ready(
         }
         sleep(POLL_INTERVAL).await;
     }
+    for router in plan.routers() {
+        let home = router.location.parse().map_err(|error| DevError::Config(format!("{error}")))?;
+        let client =
+            ApiClient::new(&router.url())?.with_token(&tokens.mint_operator_token(&home)?)?;
+        while !has_all_packs(&client).await.unwrap_or(false) {
+            if began.elapsed() > READY_TIMEOUT {
+                let pending = format!("the router of {}: it lacks packs", router.domain);
+                return Err(DevError::NotReady { after: READY_TIMEOUT, pending });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
     Ok(())
+}
+
+/// A router is ready with its first packs, and learns of later ones within a second.
+async fn has_all_packs(router: &ApiClient) -> Result<bool, ClientError> {
+    let stored: v1::LawStatus = router.get("/v1/policies/status").await?;
+    let held: v1::ListPoliciesResponse = router.get("/v1/policies").await?;
+    Ok(held.policies.len() == stored.packs.iter().filter(|pack| pack.state != "withdrawn").count())
 }
 
 /// Returns the steps that a process still waits for. The list is empty if the process is ready.
