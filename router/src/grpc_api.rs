@@ -313,11 +313,11 @@ impl Policies for GrpcApi {
         &self,
         _: Request<v1::ListPoliciesRequest>,
     ) -> GrpcResult<v1::ListPoliciesResponse> {
-        Ok(Response::new(self.0.list_policies()?))
+        Ok(Response::new(self.0.list_policies().await?))
     }
 
     async fn get(&self, request: Request<v1::GetPolicyRequest>) -> GrpcResult<v1::Policy> {
-        Ok(Response::new(self.0.get_policy(request.get_ref())?))
+        Ok(Response::new(self.0.get_policy(request.get_ref()).await?))
     }
 }
 

@@ -21,6 +21,7 @@ use crate::admitted_request::AdmittedRequest;
 use crate::endpoints::Operation;
 use crate::http_api::HttpInput;
 use crate::http_response::{HttpFailure, to_json_response};
+use crate::lease::{LEASE_TIMEOUT, renew_lease};
 use crate::metrics::VariantLabels;
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
@@ -87,8 +88,10 @@ impl RouterState {
             Operation::DeleteItem => {
                 forward!(v1::DeleteItemRequest { item: input.path_parameter? } => DeleteItemResponse)
             }
-            Operation::ListPolicies => to_json_response(&self.list_policies()?),
-            Operation::GetPolicy => to_json_response(&self.get_policy(&parse_pack_query(input)?)?),
+            Operation::ListPolicies => to_json_response(&self.list_policies().await?),
+            Operation::GetPolicy => {
+                to_json_response(&self.get_policy(&parse_pack_query(input)?).await?)
+            }
             Operation::Law(operation) => self.answer_law(operation, admitted, input).await,
             Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
             Operation::StartLearning => forward!(body StartLearningRequest => LearningStatus),
@@ -135,15 +138,18 @@ impl RouterState {
     }
 
     /// Lists the packs that this router holds, since it enforces those.
-    pub(crate) fn list_policies(&self) -> HandlerResult<v1::ListPoliciesResponse> {
-        let view = self.get_leased_view()?;
+    pub(crate) async fn list_policies(&self) -> HandlerResult<v1::ListPoliciesResponse> {
+        let view = self.fetch_leased_view().await?;
         let policies = view.loaded_packs.iter().map(summarize_pack).collect();
         Ok(v1::ListPoliciesResponse { policies })
     }
 
-    pub(crate) fn get_policy(&self, request: &v1::GetPolicyRequest) -> HandlerResult<v1::Policy> {
+    pub(crate) async fn get_policy(
+        &self,
+        request: &v1::GetPolicyRequest,
+    ) -> HandlerResult<v1::Policy> {
         let wanted = validate::parse_pack_name(&request.pack)?;
-        let view = self.get_leased_view()?;
+        let view = self.fetch_leased_view().await?;
         let found = view
             .loaded_packs
             .iter()
@@ -156,7 +162,9 @@ impl RouterState {
         Ok(v1::Policy { summary: Some(summarize_pack(pack)), source: pack.source.clone() })
     }
 
-    fn get_leased_view(&self) -> HandlerResult<Arc<ClusterView>> {
+    /// Asks a node first, so that staff find a pack that they have just activated.
+    async fn fetch_leased_view(&self) -> HandlerResult<Arc<ClusterView>> {
+        let _ = tokio::time::timeout(LEASE_TIMEOUT, renew_lease(self)).await;
         let view = self.cluster_view.current();
         match view.lease_left(tokio::time::Instant::now()) {
             Some(_) => Ok(view),

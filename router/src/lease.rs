@@ -14,7 +14,7 @@ use crate::topology::{ClusterView, UpstreamNode};
 const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The newest schema of packs that this release reads.
 const PACK_SCHEMA: u32 = 2;
-const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
 const FOREIGN_PROBES: usize = 3;
@@ -39,6 +39,7 @@ async fn run_lease_renewal(state: &RouterState) {
 
 /// Asks nodes one after the other until one grants a lease. Nodes of the router's own domain come first.
 pub(crate) async fn renew_lease(state: &RouterState) {
+    let _turn = state.cluster_view.renewal.lock().await;
     let view = state.cluster_view.current();
     for node in order_nodes(state, &view) {
         let asked = Instant::now();

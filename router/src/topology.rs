@@ -144,6 +144,8 @@ pub(crate) struct ClusterViewCell {
     seeds: Vec<NodeAddress>,
     edge_urls: BTreeMap<DomainId, String>,
     current: RwLock<Arc<ClusterView>>,
+    /// Held during a renewal. An answer without packs fits only the view that asked for it.
+    pub(crate) renewal: tokio::sync::Mutex<()>,
 }
 
 impl ClusterViewCell {
@@ -167,7 +169,7 @@ impl ClusterViewCell {
             policy_cache: Arc::default(),
         };
         let current = RwLock::new(Arc::new(view));
-        Self { connector, local_domain, seeds, edge_urls, current }
+        Self { connector, local_domain, seeds, edge_urls, current, renewal: Default::default() }
     }
 
     pub(crate) fn current(&self) -> Arc<ClusterView> {

@@ -65,8 +65,21 @@ pub(crate) fn present_value(cell: &str) -> Option<&str> {
     .then_some(cell)
 }
 
+/// Removes the color codes of text that was copied from a terminal.
+fn strip_color_codes(text: &str) -> String {
+    let mut parts = text.split("\u{1b}[");
+    let first = parts.next();
+    let rest = parts.map(|part| {
+        part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
+            .strip_prefix('m')
+            .unwrap_or(part)
+    });
+    first.into_iter().chain(rest).collect()
+}
+
 /// Returns one line of text without HTML, of at most 1024 bytes.
 pub(crate) fn to_plain_text(text: &str) -> String {
+    let text = strip_color_codes(text);
     let mut parts = text.split('<');
     let mut bare = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -105,6 +118,7 @@ mod tests {
     #[test]
     fn titles_lose_markup_only() {
         assert_eq!(to_plain_text("<b>A</b>&amp;B<br/>C\n D"), "A&B C D");
+        assert_eq!(to_plain_text("\u{1b}[1;32mmint\u{1b}[0m [2m]"), "mint [2m]");
         assert_eq!(to_plain_text("Vec<T> for <3 & more"), "Vec<T> for <3 & more");
         assert!(to_plain_text(&"é".repeat(2000)).len() <= TITLE_BYTES_MAX);
     }

@@ -22,6 +22,7 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
 use super::content::ContentSource;
+use super::following::FollowedSource;
 use super::history::{PastInteraction, UserHistory};
 use super::{
     HistoryDisclosure, RecommendationInput, SeedSets, build_scorer, build_sources,
@@ -338,9 +339,10 @@ fn every_source_has_a_weight() {
     let request = request(&decision, &query, &location, &history, &[], 0);
     let weights = source_weights(ScoreWeights::DEFAULT);
     let sources = build_sources(&request, &catalog, &SeedSets::from_request(&request, &catalog));
-    assert_eq!(sources.len(), weights.len());
-    for source in sources {
-        assert!(weights.iter().any(|w| w.source == source.name() && w.weight > 0.0));
+    let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain([FollowedSource::NAME]));
+    assert_eq!(names.len(), weights.len());
+    for name in names {
+        assert!(weights.iter().any(|w| w.source == name && w.weight > 0.0));
     }
 }
 

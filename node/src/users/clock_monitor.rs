@@ -227,8 +227,9 @@ mod tests {
         let story = Story::new(DAY);
         story.greet(&[5, 6, 7, DAY]);
         assert_eq!(story.monitor.now(), Ok(UnixMillis(NOON + 7)));
-        let right =
-            |number: u8| story.monitor.is_peer_right(&format!("eu-west-{number}").parse().unwrap());
+        let right = |number: u8| {
+            story.monitor.is_peer_right(&format!("eu/eu-west-{number}").parse().unwrap())
+        };
         assert_eq!([right(0), right(1), right(3), right(9)], [true, true, false, false]);
     }
 

@@ -84,7 +84,8 @@ fn events_feed_the_profile_once() {
     let applied = replica.record_events("alice", &events);
     assert_eq!((applied.accepted, applied.duplicates), (4, 1));
     let before = replica.read_user("alice").unwrap();
-    assert_eq!((before.profile.explicit.len(), before.profile.behavior.len()), (2, 1));
+    // A block is an instruction, and feeds no profile.
+    assert_eq!((before.profile.explicit.len(), before.profile.behavior.len()), (1, 1));
     assert_eq!(before.blocked_items[0].item.as_str(), "13");
     let applied = replica.record_events("alice", &events);
     assert_eq!((applied.accepted, applied.duplicates), (0, 5));

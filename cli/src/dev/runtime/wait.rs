@@ -49,7 +49,7 @@ pub(in crate::dev) async fn wait_until_ready(
         sleep(POLL_INTERVAL).await;
     }
     for router in plan.routers() {
-        let home = router.location.parse().map_err(|error| DevError::Config(format!("{error}")))?;
+        let home = router.jurisdiction()?;
         let client =
             ApiClient::new(&router.url())?.with_token(&tokens.mint_operator_token(&home)?)?;
         while !has_all_packs(&client).await.unwrap_or(false) {
