@@ -15,6 +15,6 @@ pub use client::ControlClient;
 pub use learning::{OptionOutOfBounds, check_options};
 pub use machine::{ControlMachine, FORMAT, decode_control_command};
 pub use privacy::{cost_of_run, recent_privacy_costs, total_privacy_cost};
-pub(crate) use proposal::check_control_proposal;
+pub(crate) use proposal::{check_control_proposal, check_statement_version};
 pub(crate) use snapshot_audit::SnapshotAudit;
 pub use state::{ControlState, ControlView};

@@ -1,15 +1,19 @@
 //! The leader's check of a command that a peer forwards. It keeps useless commands out of the log. In a log from before
 //! the ledger, it is the only check.
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::PackFile;
+use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{ControlCommand, RegisterNode, StatementBody};
+use bailiwick_raft::store::machine::StateReader;
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::{ControlView, NodeRecord};
+use super::{ControlView, NodeRecord, decode_control_command};
 
 /// Checks whether the node at `site` may propose `command`. Returns the reason of a refusal.
 pub(crate) fn check_control_proposal(
@@ -53,6 +57,19 @@ pub(crate) fn check_control_proposal(
         )
         | None => Ok(()),
     }
+}
+
+/// Keeps statements out of a log whose members can't all read them. A node that joins does not know the log's version,
+/// so it tries one.
+pub(crate) fn check_statement_version(command: &[u8], state: &StateReader) -> Result<(), Failure> {
+    let has_begun = state.applied_state().last_applied.is_some();
+    if state.log_version() >= LogVersion::FOURTH
+        || !matches!(decode_control_command(command), Ok((Command::Statement(_), _)))
+    {
+        return Ok(());
+    }
+    let kind = if has_begun { ErrorKind::Refused } else { ErrorKind::Unavailable };
+    Err(Failure::new(kind, "statements count once all nodes are upgraded"))
 }
 
 fn pack_domain(source: &str) -> Option<DomainId> {

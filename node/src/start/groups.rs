@@ -19,7 +19,7 @@ use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
 use bailiwick_raft::store::data_dir::set_member_aside;
-use bailiwick_raft::store::machine::StateMachine;
+use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Raft};
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
@@ -32,7 +32,7 @@ use crate::cluster::{
     PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
 };
 use crate::config::NodeConfig;
-use crate::control::{ControlMachine, ControlState};
+use crate::control::{ControlMachine, ControlState, check_statement_version};
 use crate::crypto::keys::{DomainKeys, receipt_public_key};
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
@@ -114,7 +114,12 @@ pub(super) struct DerivedViews {
 impl DerivedViews {
     /// Returns the check that the leader of a group makes before it proposes a command. A command that a replica can't
     /// read would stop that replica. The leader of a users group also needs a clock that is right.
-    fn proposal_check(&self, id: &GroupId, clock: &Arc<ClockMonitor>) -> ProposalCheck {
+    fn proposal_check(
+        &self,
+        id: &GroupId,
+        clock: &Arc<ClockMonitor>,
+        state: StateReader,
+    ) -> ProposalCheck {
         match self.users.iter().find(|(cipher, _)| cipher.group() == id) {
             Some((cipher, _)) => {
                 let (cipher, clock) = (Arc::clone(cipher), Arc::clone(clock));
@@ -126,6 +131,9 @@ impl DerivedViews {
             None => {
                 let (gate, id) = (Arc::clone(&self.gate), id.clone());
                 Arc::new(move |command| {
+                    if id == GroupId::Control {
+                        check_statement_version(command, &state)?;
+                    }
                     let checked = gate.check_command(&id, command);
                     checked.map_err(|fault| Failure::new(ErrorKind::Invalid, fault.to_string()))
                 })
@@ -314,7 +322,7 @@ impl StartContext<'_> {
             let raft = Raft::new(raft_id, Arc::new(config), factory, log, machine.clone()).await;
             let raft = raft.map_err(|error| raft_error(&id, &error))?;
             let mesh = Arc::clone(&self.mesh);
-            let check = derived.proposal_check(&id, &clock_monitor);
+            let check = derived.proposal_check(&id, &clock_monitor, machine.reader());
             let clock = Arc::clone(&self.environment.clock);
             groups.push(Arc::new(RaftGroup::new(id, raft, machine, mesh, check, clock)));
         }
