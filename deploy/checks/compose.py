@@ -1,0 +1,37 @@
+"""Checks the compose file, and that its script invites every service."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from monitoring import DEPLOY
+from region import write_login_options
+
+
+def main(program: str) -> None:
+    with tempfile.TemporaryDirectory() as name:
+        scratch = Path(name)
+        for file in ("compose.yaml", "invite"):
+            shutil.copy(DEPLOY / "compose" / file, scratch)
+        invite = [str(scratch / "invite"), *write_login_options(scratch)]
+        env = os.environ | {"BAILIWICK": program}
+        subprocess.run(invite, env=env, check=True, stdout=subprocess.DEVNULL)
+        again = subprocess.run(invite, env=env, capture_output=True)
+        assert again.returncode != 0, "a second run must not replace the cluster's keys"
+
+        command = ["docker-compose", "config", "--format=json"]
+        project = json.loads(subprocess.check_output(command, cwd=scratch))
+        for host, service in project["services"].items():
+            [secret] = service["secrets"]
+            invitation = Path(project["secrets"][secret["source"]]["file"])
+            assert invitation.name == host, f"{host} gets the invitation of {invitation.name}"
+            assert len(invitation.read_text().splitlines()) == 1, f"{invitation} is not one line"
+    print(f"compose has {len(project['services'])} services, each with its invitation")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

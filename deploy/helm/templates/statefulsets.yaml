@@ -1,0 +1,112 @@
+{{- range $region := .Values.regions }}
+{{- range $role := list "node" "router" }}
+{{- $isNode := eq $role "node" }}
+{{- $values := get $.Values $role }}
+{{- $labels := include "bailiwick.labels" (list $ $role $region.name) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ printf "%s%s" $region.name (ternary "" "-router" $isNode) | quote }}
+  labels: {{ $labels }}
+spec:
+  serviceName: {{ include "bailiwick.name" $ }}{{ ternary "" "-router" $isNode }}
+  replicas: {{ ternary $region.nodes $region.routers $isNode }}
+  # A node is not ready without a quorum, so no pod may wait for another.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  {{- if and $isNode (gt (len $.Values.regions) 1) }}
+  # Kubernetes would roll all regions at once, and a group has a voter in each.
+  updateStrategy: {type: OnDelete}
+  {{- end }}
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+    spec:
+      automountServiceAccountToken: false
+      # A Service's variables could begin with BAILIWICK_ROUTER_, and would count as unknown settings.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 20
+      imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
+      nodeSelector: {{ toJson ($region.nodeSelector | default dict) }}
+      tolerations: {{ toJson ($values.tolerations | default list) }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector: {matchLabels: {{ $labels }}}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {{ $labels }}}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        # Otherwise each mount opens the key files to the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: {{ $role }}
+          image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          args:
+            - join
+            - --invitation-file=/run/secrets/invitation
+            {{- if $isNode }}
+            - --host=$(POD_NAME).{{ include "bailiwick.hostSuffix" $ }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- range $name, $value := $values.env }}
+            - {name: {{ quote $name }}, value: {{ quote $value }}}
+            {{- end }}
+          ports:
+            {{- if $isNode }}
+            - {name: peers, containerPort: 7000, protocol: UDP}
+            - {name: edge, containerPort: 7100}
+            - {name: admin, containerPort: 7200}
+            {{- else }}
+            - {name: http, containerPort: 8080}
+            - {name: admin, containerPort: 9080}
+            {{- end }}
+          # The ports are closed while the process enrols or rebuilds its state: allow 30 minutes.
+          startupProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 5
+            failureThreshold: 360
+          livenessProbe:
+            httpGet: {path: /livez, port: admin}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources: {{ toJson ($values.resources | default dict) }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            # A pod sees only its own invitation. The first node's holds the domain's keys.
+            - {name: invitations, mountPath: /run/secrets/invitation, subPathExpr: $(POD_NAME), readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            - {name: identity, mountPath: /etc/bailiwick}
+            {{- if $isNode }}
+            - {name: data, mountPath: /var/lib/bailiwick}
+            {{- end }}
+      volumes:
+        - {name: invitations, secret: {secretName: {{ include "bailiwick.secret" $ | quote }}}}
+        - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 64Mi}}
+  volumeClaimTemplates:
+    {{- include "bailiwick.claim" (list "identity" $.Values.identity) | nindent 4 }}
+    {{- if $isNode }}
+    {{- include "bailiwick.claim" (list "data" $values.data) | nindent 4 }}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,71 @@
+# One release runs one domain. docs/deploy.md has the steps.
+domain: eu
+
+# Each region gets a StatefulSet of nodes (eu-west-0, ...) and one of routers (eu-west-router-0, ...).
+regions:
+  - name: eu-west
+    nodes: 3
+    routers: 2
+    # The place where the routers stand, for their invitations.
+    location: EU-DE
+    # Keeps the pods, and so the data, in the region. Example: {topology.kubernetes.io/region: eu-west-1}
+    nodeSelector: {}
+
+image:
+  repository: bailiwick
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The Secret with one invitation for each pod name. The default is bailiwick-<domain>-invitations.
+invitationsSecret: ""
+
+# A node advertises <pod>.<hostSuffix>. The default is bailiwick-<domain>.<namespace>.svc.cluster.local.
+hostSuffix: ""
+
+# The volume of each pod for its configuration, certificate and keys. Leave it out of backups of the data.
+identity: {size: 1Gi, storageClass: ""}
+
+node:
+  data: {size: 20Gi, storageClass: ""}
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+  # Settings as variables. Example: {BAILIWICK_NODE_LEARNING__EVERY_HOURS: "24"}
+  env: {BAILIWICK_LOG_FORMAT: json}
+  tolerations: []
+
+router:
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+  env: {BAILIWICK_LOG_FORMAT: json}
+  tolerations: []
+  # The public port, in one Service for each region. It speaks clear text, so put a proxy with TLS before it.
+  service: {type: ClusterIP, port: 80, annotations: {}}
+
+# Lists of peers have Kubernetes' form, for example [{ipBlock: {cidr: 10.8.0.0/16}}].
+networkPolicy:
+  enabled: true
+  # Further namespaces with releases of this Bailiwick cluster.
+  namespaces: []
+  # Peers outside this Kubernetes cluster: nodes of this domain, nodes of other domains, routers of any domain.
+  ownNodes: []
+  foreignNodes: []
+  routers: []
+  # Peers that run "bailiwick status" and "bailiwick cluster" for this domain.
+  operators: []
+  # Peers that may reach the admin ports: metrics, and the routers' console.
+  monitoring:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
+  # Further egress rules. Narrow the default to your login provider, and add your trace collector.
+  egress:
+    - ports: [{port: 443, protocol: TCP}]
+
+# Both need the Prometheus Operator.
+monitoring:
+  serviceMonitor: false
+  # The text of a rule file: --set-file monitoring.rules=deploy/monitoring/alerts.yml
+  rules: ""
+  # The labels by which your Prometheus selects both.
+  labels: {}

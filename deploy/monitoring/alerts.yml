@@ -1,0 +1,211 @@
+# Alerts for one Bailiwick cluster. docs/runbook.md has an entry for each.
+groups:
+  - name: bailiwick-processes
+    rules:
+      - alert: BailiwickProcessDown
+        expr: up{job=~"bailiwick-(node|router)"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          runbook: docs/runbook.md#bailiwickprocessdown
+      - alert: BailiwickNodeNotReady
+        expr: bailiwick_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          runbook: docs/runbook.md#bailiwicknodenotready
+      - alert: BailiwickClockSkewed
+        expr: abs(bailiwick_clock_skew_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is more than a second off"
+          runbook: docs/runbook.md#bailiwickclockskewed
+      - alert: BailiwickPolicyLeaseEnding
+        expr: |
+          bailiwick_policy_lease_seconds < 10
+          or bailiwick_router_lease_seconds < 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} fails to renew its lease on the packs"
+          runbook: docs/runbook.md#bailiwickpolicyleaseending
+  - name: bailiwick-replication
+    rules:
+      - alert: BailiwickGroupWithoutLeader
+        expr: max by (group) (bailiwick_raft_has_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The group {{ $labels.group }} has no leader"
+          runbook: docs/runbook.md#bailiwickgroupwithoutleader
+      - alert: BailiwickFrequentElections
+        expr: max by (group) (delta(bailiwick_raft_term[15m])) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.group }} keeps electing leaders"
+          runbook: docs/runbook.md#bailiwickfrequentelections
+      - alert: BailiwickReplicaLagging
+        expr: bailiwick_raft_lag_entries > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica of {{ $labels.group }} is over 1000 entries behind, says {{ $labels.instance }}"
+          runbook: docs/runbook.md#bailiwickreplicalagging
+      - alert: BailiwickReplicaStale
+        expr: bailiwick_raft_staleness_seconds > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not heard from the leader of {{ $labels.group }}"
+          runbook: docs/runbook.md#bailiwickreplicastale
+      - alert: BailiwickEventsBuffered
+        expr: bailiwick_buffered_batches > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds events that wait for a quorum"
+          runbook: docs/runbook.md#bailiwickeventsbuffered
+  - name: bailiwick-storage
+    rules:
+      - alert: BailiwickDiskLow
+        expr: bailiwick_disk_free_bytes / bailiwick_disk_size_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than 15 % free"
+          runbook: docs/runbook.md#bailiwickdisklow
+      - alert: BailiwickDiskFilling
+        expr: |
+          bailiwick_disk_free_bytes / bailiwick_disk_size_bytes < 0.03
+          or (
+            bailiwick_disk_free_bytes / bailiwick_disk_size_bytes < 0.4
+            and predict_linear(bailiwick_disk_free_bytes[1h], 4 * 3600) < 0
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, or will be within 4 hours"
+          runbook: docs/runbook.md#bailiwickdiskfilling
+      - alert: BailiwickSnapshotDeclined
+        expr: increase(bailiwick_raft_snapshots_declined_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not write a snapshot of {{ $labels.group }}"
+          runbook: docs/runbook.md#bailiwicksnapshotdeclined
+      - alert: BailiwickSlowLogSync
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(bailiwick_log_sync_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs slowly"
+          runbook: docs/runbook.md#bailiwickslowlogsync
+  - name: bailiwick-keys
+    rules:
+      - alert: BailiwickCertificateNotRenewed
+        expr: |
+          bailiwick_certificate_expiry_seconds{certificate="own"} < 4 * 86400
+          or bailiwick_router_certificate_expiry_seconds{certificate="own"} < 4 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not renew its certificate"
+          runbook: docs/runbook.md#bailiwickcertificatenotrenewed
+      - alert: BailiwickIssuerExpiring
+        expr: |
+          bailiwick_certificate_expiry_seconds{certificate="issuer"} < 14 * 86400
+          or bailiwick_router_certificate_expiry_seconds{certificate="issuer"} < 14 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The issuing key of {{ $labels.instance }} ends within 14 days"
+          runbook: docs/runbook.md#bailiwickissuerexpiring
+      - alert: BailiwickRootExpiring
+        expr: |
+          bailiwick_certificate_expiry_seconds{certificate="root"} < 180 * 86400
+          or bailiwick_router_certificate_expiry_seconds{certificate="root"} < 180 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The root certificate of {{ $labels.instance }} ends within 180 days"
+          runbook: docs/runbook.md#bailiwickrootexpiring
+      - alert: BailiwickCertificateEnding
+        expr: |
+          bailiwick_certificate_expiry_seconds < 86400
+          or bailiwick_router_certificate_expiry_seconds < 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within a day"
+          runbook: docs/runbook.md#bailiwickcertificateending
+      - alert: BailiwickKeyEpochPending
+        expr: bailiwick_key_epoch_newest > bailiwick_key_epoch
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a newer key epoch than it may use"
+          runbook: docs/runbook.md#bailiwickkeyepochpending
+  - name: bailiwick-promises
+    rules:
+      - alert: BailiwickConsentStale
+        expr: max_over_time(bailiwick_consent_age_seconds[5m]) > 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} read a consent that was over a second old"
+          runbook: docs/runbook.md#bailiwickconsentstale
+      - alert: BailiwickPlacementRefused
+        expr: |
+          increase(bailiwick_net_placements_refused_total[15m]) > 0
+          or increase(bailiwick_net_pins_refused_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refused to exchange data with another domain"
+          runbook: docs/runbook.md#bailiwickplacementrefused
+      - alert: BailiwickPeerRefused
+        expr: |
+          increase(bailiwick_authority_refusals_total{check!~"sender|command"}[15m]) > 0
+          or increase(bailiwick_authority_refusals_total{check=~"sender|command"}[15m]) > 20
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refused messages of a peer ({{ $labels.check }})"
+          runbook: docs/runbook.md#bailiwickpeerrefused
+  - name: bailiwick-routers
+    rules:
+      - alert: BailiwickRouterWithoutNodes
+        expr: bailiwick_router_nodes_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches no node"
+          runbook: docs/runbook.md#bailiwickrouterwithoutnodes
+      - alert: BailiwickRequestsFailing
+        expr: |
+          sum by (instance) (rate(bailiwick_router_requests_total{outcome=~"unavailable|uncertain|broken"}[5m]))
+          / sum by (instance) (rate(bailiwick_router_requests_total[5m])) > 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Over 1 % of the requests to {{ $labels.instance }} fail"
+          runbook: docs/runbook.md#bailiwickrequestsfailing
+      - alert: BailiwickRouterShedding
+        expr: |
+          rate(bailiwick_router_shed_total[5m]) > 1
+          or rate(bailiwick_router_refused_connections_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sends requests or connections away"
+          runbook: docs/runbook.md#bailiwickroutershedding
+      - alert: BailiwickSlowRecommendations
+        expr: |
+          histogram_quantile(
+            0.99, sum by (instance, le) (rate(bailiwick_router_request_seconds_bucket{operation="recommend"}[5m]))
+          ) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Recommendations of {{ $labels.instance }} are slow"
+          runbook: docs/runbook.md#bailiwickslowrecommendations
