@@ -15,7 +15,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     files.sort();
     let mut code = String::from(
-        "/// The file name and the text of each pack.\npub(super) const TEXTS: &[(&str, &str)] = &[\n",
+        "/// The file name and the text of each pack.\npub(crate) const TEXTS: &[(&str, &str)] = &[\n",
     );
     for file in files {
         let name = file.file_name().unwrap_or_default().to_string_lossy();

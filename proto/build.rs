@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use prost::Message as _;
 
 const PUBLIC: [&str; 2] = ["proto/bailiwick/v1/api.proto", "proto/bailiwick/v1/law.proto"];
-const INTERNAL: [&str; 4] = [
+const INTERNAL: [&str; 5] = [
     "proto/bailiwick/edge/v1/edge.proto",
+    "proto/bailiwick/edge/v1/operations.proto",
     "proto/bailiwick/peer/v1/peer.proto",
     "proto/bailiwick/store/v1/control.proto",
     "proto/bailiwick/store/v1/store.proto",

@@ -5,7 +5,7 @@ use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;
-use crate::sim::checks::{ACKNOWLEDGED_LAW, OWN_DOMAIN_ONLY};
+use crate::sim::checks::{ACKNOWLEDGED_LAW, OPERATORS_OBEYED, OWN_DOMAIN_ONLY};
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
 use crate::{ChaosError, power_loss, process_faults};
@@ -100,6 +100,9 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
             (Scenario::Authority, OWN_DOMAIN_ONLY)
         }
         Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),
+        Mutant::LeadWhileDrained | Mutant::KeepRemoved | Mutant::EpochEarly => {
+            (Scenario::Operations, OPERATORS_OBEYED)
+        }
     }
 }
 

@@ -46,4 +46,7 @@ mutants! {
     a_pack_that_only_a_leader_vouches_for: "believe-leader",
     a_snapshot_with_another_law: "believe-snapshot",
     a_law_that_is_acknowledged_too_early: "settle-early",
+    a_drained_node_that_leads: "lead-while-drained",
+    a_removed_node_that_votes: "keep-removed",
+    an_epoch_that_one_node_alone_has: "epoch-early",
 }

@@ -4,14 +4,9 @@ use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use tracing::{Level, Subscriber};
-use tracing_subscriber::filter::filter_fn;
-use tracing_subscriber::fmt::MakeWriter;
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{EnvFilter, fmt};
 
-use crate::{bench, dev, eval, import, learn, pki, policy, serve};
+use crate::telemetry::{LogFormat, Telemetry};
+use crate::{bench, cluster, dev, eval, import, learn, machine, pki, policy, serve};
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
 #[derive(Debug, Parser)]
@@ -19,6 +14,9 @@ use crate::{bench, dev, eval, import, learn, pki, policy, serve};
 struct Cli {
     #[command(subcommand)]
     command: CliCommand,
+    /// The form of the log on standard error.
+    #[arg(long, global = true, env = "BAILIWICK_LOG_FORMAT", value_enum, default_value = "text")]
+    log_format: LogFormat,
 }
 
 #[derive(Debug, Subcommand)]
@@ -28,6 +26,16 @@ enum CliCommand {
     /// Import events or items from the file of another program.
     #[command(subcommand)]
     Import(import::ImportCommand),
+    /// Found a domain, invite machines, and manage its members, certificates and keys.
+    Cluster(cluster::ClusterArgs),
+    /// Say in words how the cluster is. The same as `cluster status`.
+    Status(cluster::StatusArgs),
+    /// Make this machine a node or a router, with the line of `cluster invite`, and serve.
+    Join(machine::JoinArgs),
+    /// Check the settings, files, names and disk of this machine's node or router.
+    Doctor(machine::DoctorArgs),
+    /// Print a configuration with every setting, its default and its reason.
+    Config(machine::ExampleArgs),
     /// Run one node.
     Node(serve::ServeArgs),
     /// Run one router.
@@ -50,11 +58,19 @@ enum CliCommand {
 #[must_use]
 pub fn main() -> ExitCode {
     crate::allocator::configure_purge();
-    let command = Cli::parse().command;
-    init_logging(&command);
+    let Cli { command, log_format } = Cli::parse();
+    let is_server =
+        matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_));
+    // It sends the last traces when it is dropped.
+    let _telemetry = Telemetry::start(log_format, is_server);
     match command {
         CliCommand::Policy(command) => command.run(&mut stdout().lock(), &mut stderr().lock()),
-        CliCommand::Pki(command) => result_to_exit_code(pki::run(command)),
+        CliCommand::Pki(command) => block_on(pki::run(command)),
+        CliCommand::Cluster(args) => block_on(args.run()),
+        CliCommand::Status(args) => block_on(args.run()),
+        CliCommand::Join(args) => block_on(args.run()),
+        CliCommand::Doctor(args) => block_on(args.run()),
+        CliCommand::Config(args) => result_to_exit_code(args.run()),
         CliCommand::Dev(args) => block_on(dev::run(*args)),
         CliCommand::Import(command) => {
             result_to_exit_code(command.run(&mut stdout(), &mut stderr()))
@@ -65,31 +81,6 @@ pub fn main() -> ExitCode {
         CliCommand::Learn(args) => block_on(learn::run_command(*args)),
         CliCommand::Eval(args) => result_to_exit_code(eval::run_and_report(&args)),
     }
-}
-
-/// Sets up logs to standard error. `RUST_LOG` sets the filter. Logs never contain personal values.
-fn init_logging(command: &CliCommand) {
-    // A call to a stopped Raft group returns an error to its caller. openraft's message about it is no cluster error.
-    let default = match command {
-        CliCommand::Node(_) | CliCommand::Router(_) => {
-            "info,openraft=warn,openraft::raft::raft_inner=off,openraft::raft::stream_append=off"
-        }
-        _ => "error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off",
-    };
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
-    create_log_subscriber(filter, stderr).init();
-}
-
-/// Creates the subscriber that writes logs. Below `info`, it takes only messages of this program's own crates.
-/// Libraries log the headers of requests there, and with them the users' tokens.
-fn create_log_subscriber(
-    filter: EnvFilter,
-    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
-) -> impl Subscriber + Send + Sync {
-    let is_free_of_tokens = filter_fn(|metadata| {
-        *metadata.level() <= Level::INFO || metadata.target().starts_with("bailiwick")
-    });
-    fmt().with_env_filter(filter).with_writer(writer).finish().with(is_free_of_tokens)
 }
 
 fn block_on<E: std::fmt::Display>(work: impl Future<Output = Result<(), E>>) -> ExitCode {
@@ -110,32 +101,6 @@ fn result_to_exit_code<E: std::fmt::Display>(result: Result<(), E>) -> ExitCode 
         Err(error) => {
             eprintln!("bailiwick: {error}");
             ExitCode::FAILURE
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_filter_lets_a_library_log_headers() {
-        for filter in ["trace", "h2=trace,hyper=debug,bailiwick_net=trace"] {
-            let file = tempfile::NamedTempFile::new().unwrap();
-            let filter = EnvFilter::new(filter);
-            let log = create_log_subscriber(filter, file.reopen().unwrap());
-            tracing::subscriber::with_default(log, || {
-                tracing::trace!(target: "h2::codec::framed_read", "authorization: Bearer a.b.c");
-                tracing::debug!(target: "hyper::proto", "authorization: Bearer a.b.c");
-                tracing::info!(target: "h2", "from a library");
-                tracing::trace!(target: "bailiwick_net::mesh", "from this program");
-            });
-            let text = std::fs::read_to_string(file.path()).unwrap();
-            assert!(
-                text.contains("from a library") && text.contains("from this program"),
-                "{text}"
-            );
-            assert!(!text.contains("Bearer"), "{text}");
         }
     }
 }

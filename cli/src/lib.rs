@@ -3,6 +3,7 @@
 mod allocator;
 pub mod bench;
 pub mod client;
+mod cluster;
 pub mod command;
 pub mod data;
 pub mod dev;
@@ -10,7 +11,9 @@ pub mod eval;
 mod https;
 mod import;
 pub mod learn;
+mod machine;
 pub mod pki;
 pub mod policy;
 pub mod serve;
 pub mod signal;
+mod telemetry;

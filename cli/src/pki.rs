@@ -1,11 +1,12 @@
 //! `bailiwick pki`: creates a CA and keys for each domain, and certificates that name a process's domain and region.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{ClusterName, DomainId, NodeName, RegionId};
 use bailiwick_net::pki::{self, CertificateLifetimes, PkiError};
 use bailiwick_net::secret::FileError;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
+use bailiwick_node::config::{ConfigErrors, NodeConfig, RawConfig};
 use bailiwick_node::crypto::{SealError, SecretKey, keys};
 use clap::{Subcommand, ValueEnum};
 
@@ -51,6 +52,12 @@ pub enum PkiCommand {
         #[arg(long)]
         out: PathBuf,
     },
+    /// Replace a node's epoch keys by the form that its Vault has wrapped.
+    WrapKeys {
+        /// The node's configuration, with the table `[vault]`.
+        #[arg(long)]
+        config: PathBuf,
+    },
 }
 
 /// A process's role.
@@ -60,6 +67,8 @@ pub enum RoleArg {
     Node,
     /// A router.
     Router,
+    /// An operator, for `bailiwick cluster` without the root key.
+    Operator,
 }
 
 /// The reason why a key or certificate was not created.
@@ -74,39 +83,49 @@ pub enum PkiCommandError {
     /// A file could not be read.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A new key has the wrong size. This is a bug in the program.
-    #[error("the receipt key is not 32 bytes")]
-    WrongKeyLength,
+    /// The configuration is wrong.
+    #[error(transparent)]
+    Config(#[from] ConfigErrors),
 }
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// [`PkiCommandError`]. No existing file is ever overwritten.
-pub fn run(command: PkiCommand) -> Result<(), PkiCommandError> {
+pub async fn run(command: PkiCommand) -> Result<(), PkiCommandError> {
     match command {
-        PkiCommand::Init { cluster, domain, dir } => {
-            let files = pki::init_domain(&dir, &cluster, &domain, CertificateLifetimes::default())?;
-            let seed = bailiwick_net::secret::read(&files.receipt_key)?;
-            let seed = seed.expose().try_into().map_err(|_| PkiCommandError::WrongKeyLength)?;
-            keys::create_with_receipt_seed(
-                &dir.join(domain.as_str()).join("keys"),
-                &SecretKey::new(seed),
-            )?;
-            let cluster_key = dir.join("cluster.key");
-            if !cluster_key.exists() {
-                keys::create_cluster_secret(&cluster_key)?;
-            }
+        PkiCommand::Init { cluster, domain, dir } => create_domain(&dir, &cluster, &domain),
+        PkiCommand::WrapKeys { config } => {
+            let config = RawConfig::load(&config).and_then(NodeConfig::try_from)?;
+            let count = config.key_folder().wrap_plain_epochs().await?;
+            eprintln!("Vault has wrapped {count} epoch keys in {}.", config.keys_dir.display());
             Ok(())
         }
         PkiCommand::Issue { cluster, domain, region, role, name, names, dir, out } => {
             let role = match role {
                 RoleArg::Node => ProcessRole::Node,
                 RoleArg::Router => ProcessRole::Router,
+                RoleArg::Operator => ProcessRole::Operator,
             };
             let identity = ProcessIdentity { cluster, domain, region, role, name };
             pki::issue_certificate(&dir, &identity, &names, &out, CertificateLifetimes::default())?;
             Ok(())
         }
     }
+}
+
+/// Creates the root and the keys of a domain, and the cluster's secret if there is none.
+pub(crate) fn create_domain(
+    dir: &Path,
+    cluster: &ClusterName,
+    domain: &DomainId,
+) -> Result<(), PkiCommandError> {
+    let files = pki::init_domain(dir, cluster, domain, CertificateLifetimes::default())?;
+    let seed = SecretKey::from_slice(bailiwick_net::secret::read(&files.receipt_key)?.expose())?;
+    keys::create_with_receipt_seed(&dir.join(domain.as_str()).join("keys"), &seed)?;
+    let cluster_key = dir.join("cluster.key");
+    if !cluster_key.exists() {
+        keys::create_cluster_secret(&cluster_key)?;
+    }
+    Ok(())
 }

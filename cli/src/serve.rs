@@ -1,15 +1,16 @@
 //! `bailiwick node` and `bailiwick router`: each runs one process of a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bailiwick_net::TaskSupervisor;
 use bailiwick_node::config as node;
-use bailiwick_node::start::Node;
+use bailiwick_node::start::{Node, explain_start_failure};
 use bailiwick_router::{RawConfig, Router, RouterResources};
 use clap::Args;
 use clap::builder::FalseyValueParser;
 use rustix::process::{Resource, Rlimit, setrlimit};
+use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
 
 use crate::signal;
@@ -23,12 +24,23 @@ pub struct ServeArgs {
     /// File with the configuration.
     #[arg(long)]
     pub config: PathBuf,
+    /// How the process lives and ends.
+    #[command(flatten)]
+    pub process: ProcessArgs,
+}
+
+/// The arguments of every command that serves.
+#[derive(Debug, Clone, Args)]
+pub struct ProcessArgs {
     /// Stop when standard input closes.
     #[arg(long)]
     pub with_parent: bool,
     /// Let the system write a core dump when the process crashes. It contains keys and personal data.
     #[arg(long, env = "BAILIWICK_ALLOW_CORE_DUMPS", value_parser = FalseyValueParser::new())]
     pub allow_core_dumps: bool,
+    /// If a node can't start, let it tell the reason at /readyz for this long before it ends.
+    #[arg(long, env = "BAILIWICK_EXPLAIN_FAILURE_SECONDS", default_value_t = 0)]
+    pub explain_failure_seconds: u32,
 }
 
 /// The reason why a process did not start, or ended.
@@ -38,7 +50,7 @@ pub enum ServeError {
     #[error("{0}")]
     Config(String),
     /// The node does not start.
-    #[error(transparent)]
+    #[error("{}", .0.describe())]
     Node(#[from] Box<bailiwick_node::start::StartError>),
     /// The router does not start.
     #[error(transparent)]
@@ -57,7 +69,7 @@ pub enum ServeError {
 }
 
 /// Keeps keys, tokens and profiles out of core dumps, unless the operator wants dumps.
-fn limit_core_dumps(args: &ServeArgs) {
+fn limit_core_dumps(args: &ProcessArgs) {
     if args.allow_core_dumps {
         return;
     }
@@ -72,7 +84,9 @@ fn limit_core_dumps(args: &ServeArgs) {
     }
 }
 
-fn create_shutdown_token(args: &ServeArgs) -> Result<CancellationToken, ServeError> {
+/// Prepares a process that holds keys. Returns the token that tells it to stop.
+pub(crate) fn prepare_process(args: &ProcessArgs) -> Result<CancellationToken, ServeError> {
+    limit_core_dumps(args);
     let stop = signal::shutdown_token()?;
     if args.with_parent {
         signal::cancel_on_parent_exit(&stop);
@@ -80,13 +94,33 @@ fn create_shutdown_token(args: &ServeArgs) -> Result<CancellationToken, ServeErr
     Ok(stop)
 }
 
+/// Tells systemd, if it has started this process. Ready means that the ports are open: a node needs its peers for more.
+fn notify_supervisor(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "systemd was not notified");
+    }
+}
+
 /// Waits for the stop signal, or for the failure of a task that the process needs.
 async fn wait_for_shutdown(
     stop: &CancellationToken,
     tasks: &TaskSupervisor,
 ) -> Result<(), ServeError> {
+    notify_supervisor(NotifyState::Ready);
+    // The watchdog is fed by a task, so a runtime whose threads all hang gets the process restarted.
+    if let Some(limit) = sd_notify::watchdog_enabled() {
+        tasks.spawn_cancellable("watchdog", async move {
+            loop {
+                notify_supervisor(NotifyState::Watchdog);
+                tokio::time::sleep(limit / 2).await;
+            }
+        });
+    }
     tokio::select! {
-        () = stop.cancelled() => Ok(()),
+        () = stop.cancelled() => {
+            notify_supervisor(NotifyState::Stopping);
+            Ok(())
+        }
         fatal = tasks.wait_fatal_error() => {
             Err(ServeError::TaskFailed { task: fatal.task, reason: fatal.reason })
         }
@@ -98,12 +132,31 @@ async fn wait_for_shutdown(
 /// # Errors
 /// [`ServeError`].
 pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
-    limit_core_dumps(&args);
-    let stop = create_shutdown_token(&args)?;
-    let config = node::RawConfig::load(&args.config).and_then(node::NodeConfig::try_from);
+    serve_node(&args.config, &args.process, prepare_process(&args.process)?).await
+}
+
+pub(crate) async fn serve_node(
+    file: &Path,
+    args: &ProcessArgs,
+    stop: CancellationToken,
+) -> Result<(), ServeError> {
+    let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
-    let tasks = TaskSupervisor::new();
-    let node = Node::start(config, &tasks).await.map_err(Box::new)?;
+    let (tasks, admin) = (TaskSupervisor::new(), config.listen_admin);
+    let node = match Node::start(config, &tasks).await {
+        Ok(node) => node,
+        Err(error) => {
+            if args.explain_failure_seconds > 0 {
+                tracing::error!("this node can't start: {}", error.describe());
+                tasks.shutdown(STOP_TIMEOUT).await;
+                let limit = Duration::from_secs(args.explain_failure_seconds.into());
+                let explained = tokio::time::timeout(limit, explain_start_failure(admin, &error));
+                // The log has the reason, even if the admin port is taken.
+                let _ = stop.run_until_cancelled(explained).await;
+            }
+            return Err(Box::new(error).into());
+        }
+    };
     let ended = wait_for_shutdown(&stop, &tasks).await;
     if ended.is_ok() {
         node.stop(STOP_TIMEOUT).await;
@@ -116,9 +169,11 @@ pub async fn run_node(args: ServeArgs) -> Result<(), ServeError> {
 /// # Errors
 /// [`ServeError`].
 pub async fn run_router(args: ServeArgs) -> Result<(), ServeError> {
-    limit_core_dumps(&args);
-    let stop = create_shutdown_token(&args)?;
-    let config = RawConfig::read(&args.config).and_then(bailiwick_router::RouterConfig::try_from);
+    serve_router(&args.config, prepare_process(&args.process)?).await
+}
+
+pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result<(), ServeError> {
+    let config = RawConfig::read(file).and_then(bailiwick_router::RouterConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
     let tasks = TaskSupervisor::new();
     let router = Router::start(RouterResources::open(config).await?, &tasks)?;
@@ -144,7 +199,7 @@ mod tests {
     fn a_process_with_keys_writes_no_core_dump_unless_asked() {
         let parse = |flags: &[&str]| {
             let words = ["node", "--config", "/nowhere/node.toml"].iter().chain(flags);
-            Command::try_parse_from(words).unwrap().args
+            Command::try_parse_from(words).unwrap().args.process
         };
         let before = getrlimit(Resource::Core);
         limit_core_dumps(&parse(&["--allow-core-dumps"]));

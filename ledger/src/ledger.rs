@@ -13,6 +13,7 @@ use jiff::civil::Date;
 use prost::Message as _;
 
 use crate::draft::{DraftPhase, DraftRecord, LawChange, SuspensionPhase, SuspensionRecord};
+use crate::machines::MachineRecords;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
 use crate::refusal::require;
 use crate::registry::NodeRegistry;
@@ -53,6 +54,7 @@ pub struct Ledger {
     pub(crate) entries: Vec<Arc<ChainedEntry>>,
     pub(crate) domain_keys: BTreeMap<DomainId, PublicKey>,
     pub(crate) registry: NodeRegistry,
+    pub(crate) machines: MachineRecords,
     pub(crate) packs: PackArchive,
     pub(crate) claims: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) staff: BTreeMap<DomainId, DomainStaff>,
@@ -110,6 +112,7 @@ impl Ledger {
             }
             Content::Settings(settings) => self.registry.check_settings(domain, settings)?,
             Content::Node(node) => self.registry.check_node(domain, node)?,
+            Content::Machine(change) => self.check_machine_change(domain, change)?,
             Content::PackFile(pack) => self.check_pack_file(domain, &pack.source)?,
             Content::FirstStaff(first) => {
                 require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;
@@ -149,6 +152,7 @@ impl Ledger {
                 self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
             }
             Content::Node(node) => self.registry.put_node(NodeRecord::from_proto(&node)?),
+            Content::Machine(change) => self.record_machine_change(&origin, change)?,
             Content::PackFile(pack) => {
                 self.record_pack_file(domain, parse_pack(&pack.source).ok()?)
             }

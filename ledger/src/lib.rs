@@ -9,6 +9,7 @@
 mod changes;
 mod draft;
 mod ledger;
+mod machines;
 mod owners;
 mod packs;
 mod refusal;

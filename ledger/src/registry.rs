@@ -1,10 +1,10 @@
 //! The registry of nodes and of the settings that all nodes of a domain share.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::placement::NodeLocation;
+use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::store::{PutDomain, RegisterNode};
 
 use crate::LedgerRefusal;
@@ -21,9 +21,9 @@ pub struct NodeRecord {
     /// The node's Raft id in every group. A wiped node gets a new one.
     pub raft_id: u64,
     /// The address that peers use.
-    pub peer_address: SocketAddr,
+    pub peer_address: HostAddress,
     /// The address that routers use.
-    pub edge_address: SocketAddr,
+    pub edge_address: HostAddress,
 }
 
 impl NodeRecord {
@@ -40,6 +40,12 @@ impl NodeRecord {
             peer_address: node.peer_address.parse().ok()?,
             edge_address: node.edge_address.parse().ok()?,
         })
+    }
+
+    /// Returns whether an address is a host name. Logs take those from version 6 on.
+    #[must_use]
+    pub fn has_host_name(&self) -> bool {
+        self.peer_address.as_ip().and(self.edge_address.as_ip()).is_none()
     }
 }
 
@@ -89,7 +95,9 @@ pub(crate) struct NodeRegistry {
     pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
     pub(crate) domains: BTreeMap<DomainId, DomainRecord>,
     /// The ids that nodes had before they were wiped. A group may still count their votes.
-    former_ids: BTreeMap<u64, NodeId>,
+    pub(crate) former_ids: BTreeMap<u64, NodeId>,
+    /// The ids of removed nodes. Their data directories never return.
+    removed_ids: BTreeSet<u64>,
 }
 
 impl NodeRegistry {
@@ -106,6 +114,8 @@ impl NodeRegistry {
         let malformed = || LedgerRefusal::invalid("node", "the record is not well-formed");
         let record = NodeRecord::from_proto(node).ok_or_else(malformed)?;
         require_own(signer, &record.site.domain, "the node")?;
+        let words = "this node was removed: wipe its data directory, and invite it again";
+        require(!self.removed_ids.contains(&node.raft_id), LedgerRefusal::Conflict(words.into()))?;
         match self.find_holder(record.raft_id).filter(|holder| **holder != record.site.node_id()) {
             Some(holder) => Err(LedgerRefusal::Conflict(format!(
                 "the Raft id is that of {holder}: start this node with an empty data directory"
@@ -115,9 +125,17 @@ impl NodeRegistry {
     }
 
     pub(crate) fn put_node(&mut self, record: NodeRecord) {
+        let raft_id = record.raft_id;
         if let Some(before) = self.nodes.insert(record.site.node_id(), record) {
             self.former_ids.insert(before.raft_id, before.site.node_id());
         }
+        self.former_ids.remove(&raft_id);
+    }
+
+    pub(crate) fn remove_node(&mut self, node: &NodeId) {
+        self.former_ids.extend(self.nodes.remove(node).map(|last| (last.raft_id, node.clone())));
+        let ids = self.former_ids.iter().filter(|(_, holder)| *holder == node);
+        self.removed_ids.extend(ids.map(|(id, _)| *id));
     }
 
     pub(crate) fn check_settings(

@@ -5,26 +5,31 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::failure::Failure;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
-use tokio_rustls::server::TlsStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::TlsCredentials;
+use crate::certificates::ConnectionGuard;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
+use crate::resolve::dial_any;
 use crate::supervisor::TaskSupervisor;
 use crate::tls::{ALPN_GRPC, PeerVerifier, SERVER_NAME, TlsError};
-use crate::trust::TlsCredentials;
 
 /// Limits for accepted connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,17 +57,33 @@ impl Default for AcceptLimits {
 pub struct PeerInfo {
     /// The identity in the peer's verified certificate.
     pub identity: ProcessIdentity,
+    /// The peer's certificate, as DER.
+    pub certificate: Arc<[u8]>,
     /// The peer's address. It must not be logged.
     pub remote_addr: SocketAddr,
 }
 
-/// An accepted connection whose peer has proved its identity.
-pub struct AcceptedConnection {
+/// A connection whose peer has proved its identity. It is cut when the peer's certificate is revoked.
+pub struct VerifiedConnection {
     stream: TlsStream<TcpStream>,
     peer: PeerInfo,
+    _guard: Arc<ConnectionGuard>,
 }
 
-impl AcceptedConnection {
+impl VerifiedConnection {
+    fn new(stream: TlsStream<TcpStream>, verifier: &PeerVerifier) -> io::Result<Self> {
+        let (tcp, session) = stream.get_ref();
+        let chain = session.peer_certificates().unwrap_or_default().to_vec();
+        let own = chain.first().ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
+        let identity = ProcessIdentity::from_certificate(own).map_err(io::Error::other)?;
+        let peer =
+            PeerInfo { identity, certificate: own.as_ref().into(), remote_addr: tcp.peer_addr()? };
+        let socket = std::net::TcpStream::from(tcp.as_fd().try_clone_to_owned()?);
+        let guard = verifier
+            .guard_connection(chain, move || drop(socket.shutdown(std::net::Shutdown::Both)));
+        Ok(Self { stream, peer, _guard: guard })
+    }
+
     /// Returns the peer.
     #[must_use]
     pub fn peer(&self) -> &PeerInfo {
@@ -70,7 +91,7 @@ impl AcceptedConnection {
     }
 }
 
-impl Connected for AcceptedConnection {
+impl Connected for VerifiedConnection {
     type ConnectInfo = PeerInfo;
 
     fn connect_info(&self) -> PeerInfo {
@@ -85,9 +106,10 @@ impl Connected for AcceptedConnection {
 pub fn accept_connections(
     listener: TcpListener,
     tls: rustls::ServerConfig,
+    verifier: Arc<PeerVerifier>,
     limits: AcceptLimits,
     tasks: &TaskSupervisor,
-) -> ReceiverStream<io::Result<AcceptedConnection>> {
+) -> ReceiverStream<io::Result<VerifiedConnection>> {
     let (out, accepted) = mpsc::channel(limits.handshakes_max.max(1));
     let acceptor = TlsAcceptor::from(Arc::new(tls));
     let children = tasks.clone();
@@ -104,9 +126,9 @@ pub fn accept_connections(
                 .unwrap_or_else(|| Arc::new(Semaphore::new(limits.handshakes_per_peer_max)));
             peers.insert(remote.ip(), Arc::downgrade(&handshakes));
             let Ok(peer_permit) = handshakes.try_acquire_owned() else { continue };
-            let (acceptor, out) = (acceptor.clone(), out.clone());
+            let (acceptor, out, verifier) = (acceptor.clone(), out.clone(), verifier.clone());
             children.spawn_cancellable("grpc handshake", async move {
-                let handshake = accept_tls(&acceptor, tcp, remote);
+                let handshake = accept_tls(&acceptor, tcp, &verifier);
                 let admitted = tokio::time::timeout(limits.handshake_timeout, handshake).await;
                 match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                     // The permit is kept until the server takes the connection.
@@ -135,18 +157,13 @@ async fn accept_tcp(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
 async fn accept_tls(
     acceptor: &TlsAcceptor,
     tcp: TcpStream,
-    remote_addr: SocketAddr,
-) -> io::Result<AcceptedConnection> {
+    verifier: &PeerVerifier,
+) -> io::Result<VerifiedConnection> {
     tcp.set_nodelay(true)?;
-    let stream = acceptor.accept(tcp).await?;
-    let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let certificate =
-        certificate.ok_or_else(|| io::Error::other("the peer sent no certificate"))?;
-    let identity = ProcessIdentity::from_certificate(certificate).map_err(io::Error::other)?;
-    Ok(AcceptedConnection { stream, peer: PeerInfo { identity, remote_addr } })
+    VerifiedConnection::new(acceptor.accept(tcp).await?.into(), verifier)
 }
 
-impl AsyncRead for AcceptedConnection {
+impl AsyncRead for VerifiedConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -156,7 +173,7 @@ impl AsyncRead for AcceptedConnection {
     }
 }
 
-impl AsyncWrite for AcceptedConnection {
+impl AsyncWrite for VerifiedConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -214,18 +231,23 @@ impl ChannelFactory {
     /// [`TlsError`] when the credentials can't be used.
     pub fn create_channel(
         &self,
-        addr: SocketAddr,
+        addr: impl Into<HostAddress>,
         expected_peer: ExpectedPeer,
     ) -> Result<Channel, TlsError> {
         let config =
             self.peer_verifier.client_config(&self.credentials, expected_peer, ALPN_GRPC)?;
         let connector = TlsConnector::from(Arc::new(config));
-        let timeout = self.connect_timeout;
+        let (addr, verifier, timeout) =
+            (addr.into(), self.peer_verifier.clone(), self.connect_timeout);
         // The timeout is in here, and not in the endpoint. So a late connection fails with a `ConnectError`, which
         // proves that no request was sent.
         let connect = tower::service_fn(move |_: http::Uri| {
-            let connected = tokio::time::timeout(timeout, connect_tls(connector.clone(), addr));
-            async { connected.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) }
+            let (connector, addr, verifier) = (connector.clone(), addr.clone(), verifier.clone());
+            async move {
+                let dialed = dial_any(&addr, |ip| connect_tls(connector.clone(), ip));
+                let stream = tokio::time::timeout(timeout, dialed).await??;
+                VerifiedConnection::new(stream, &verifier).map(TokioIo::new)
+            }
         });
         // The scheme is `http` because the connector below does TLS, not tonic.
         let origin = http::Uri::from_static("http://bailiwick.internal");
@@ -237,13 +259,27 @@ impl ChannelFactory {
     }
 }
 
-type ClientTlsStream = TokioIo<tokio_rustls::client::TlsStream<TcpStream>>;
+/// Returns the failure that a service has sent. For a failure of the transport, it returns the first cause.
+#[must_use]
+pub fn status_to_failure(status: tonic::Status) -> Failure {
+    if status.metadata().contains_key("bailiwick-kind") {
+        return status.into();
+    }
+    let causes =
+        std::iter::successors(Some(&status as &dyn std::error::Error), |error| error.source());
+    let cause =
+        causes.skip(1).last().map_or_else(|| status.message().to_owned(), ToString::to_string);
+    Failure::new(ErrorKind::Unavailable, cause)
+}
 
-async fn connect_tls(connector: TlsConnector, addr: SocketAddr) -> io::Result<ClientTlsStream> {
+async fn connect_tls(
+    connector: TlsConnector,
+    addr: SocketAddr,
+) -> io::Result<TlsStream<TcpStream>> {
     let tcp = TcpStream::connect(addr).await?;
     tcp.set_nodelay(true)?;
     let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
-    Ok(TokioIo::new(connector.connect(name, tcp).await?))
+    Ok(connector.connect(name, tcp).await?.into())
 }
 
 #[cfg(test)]
@@ -294,7 +330,7 @@ mod tests {
         let any = ExpectedPeer::AnyMember;
         let tls = peer_verifier.server_config(&credentials, any.clone(), ALPN_GRPC).unwrap();
         let limits = AcceptLimits::default();
-        let mut accepted = accept_connections(listener, tls, limits, &tasks);
+        let mut accepted = accept_connections(listener, tls, peer_verifier.clone(), limits, &tasks);
         let mut silent = Vec::new();
         for _ in 0..limits.handshakes_max {
             let socket = TcpSocket::new_v4().unwrap();

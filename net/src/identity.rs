@@ -18,15 +18,42 @@ pub enum ProcessRole {
     Node,
     /// A router takes requests at the edge and stores nothing.
     Router,
+    /// An operator manages the machines of one domain.
+    Operator,
+    /// A machine that may become a node.
+    InvitedNode,
+    /// A machine that may become a router.
+    InvitedRouter,
 }
 
 impl ProcessRole {
+    const ALL: [Self; 5] =
+        [Self::Node, Self::Router, Self::Operator, Self::InvitedNode, Self::InvitedRouter];
+
+    /// Returns the role that an invitation leads to.
+    #[must_use]
+    pub fn invited_as(self) -> Option<Self> {
+        match self {
+            Self::InvitedNode => Some(Self::Node),
+            Self::InvitedRouter => Some(Self::Router),
+            Self::Node | Self::Router | Self::Operator => None,
+        }
+    }
+
+    /// Returns whether only a root may certify the role. So a stolen issuing key makes no operator and no invitation.
+    pub(crate) fn needs_root(self) -> bool {
+        !matches!(self, Self::Node | Self::Router)
+    }
+
     /// Returns the word that stands for the role in a certificate.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Node => "node",
             Self::Router => "router",
+            Self::Operator => "operator",
+            Self::InvitedNode => "invited-node",
+            Self::InvitedRouter => "invited-router",
         }
     }
 }
@@ -108,11 +135,8 @@ impl FromStr for ProcessIdentity {
         let [cluster, "domain", domain, "region", region, role, name] = parts.as_slice() else {
             return Err(bad());
         };
-        let role = match *role {
-            "node" => ProcessRole::Node,
-            "router" => ProcessRole::Router,
-            _ => return Err(bad()),
-        };
+        let role = ProcessRole::ALL.into_iter().find(|known| known.as_str() == *role);
+        let role = role.ok_or_else(bad)?;
         Ok(Self {
             cluster: ClusterName::new(*cluster)?,
             domain: DomainId::new(*domain)?,
@@ -185,6 +209,8 @@ pub enum ExpectedPeer {
     Role(ProcessRole),
     /// Any member with this role in one domain.
     RoleInDomain(ProcessRole, DomainId),
+    /// Any router, and every other role of one domain.
+    RouterOrDomestic(DomainId),
     /// The node of this name, in any domain and region.
     Node(NodeName),
     /// Exactly this identity.
@@ -207,6 +233,7 @@ impl fmt::Display for ExpectedPeer {
             Self::AnyMember => f.write_str("any member"),
             Self::Role(role) => write!(f, "any {role}"),
             Self::RoleInDomain(role, domain) => write!(f, "any {role} in {domain}"),
+            Self::RouterOrDomestic(domain) => write!(f, "any router, or any member in {domain}"),
             Self::Node(name) => write!(f, "node {name}"),
             Self::Exactly(identity) => identity.fmt(f),
         }
@@ -223,6 +250,9 @@ impl ExpectedPeer {
             Self::AnyMember => true,
             Self::Role(role) => found.role == *role,
             Self::RoleInDomain(role, domain) => found.role == *role && found.domain == *domain,
+            Self::RouterOrDomestic(domain) => {
+                found.role == ProcessRole::Router || found.domain == *domain
+            }
             Self::Node(name) => found.role == ProcessRole::Node && found.name == *name,
             Self::Exactly(identity) => found == identity,
         };

@@ -7,6 +7,7 @@
 
 mod activity;
 pub mod backoff;
+pub mod certificates;
 pub mod clock;
 pub mod config_file;
 mod dispatch;
@@ -23,6 +24,7 @@ pub mod peer;
 pub mod peer_directory;
 pub mod pki;
 pub mod quic;
+pub mod resolve;
 pub mod rpc;
 pub mod secret;
 pub mod sim;
@@ -31,10 +33,12 @@ pub mod stream;
 pub mod supervisor;
 pub mod tls;
 pub mod token;
+pub mod trace;
 pub mod transport;
 pub mod trust;
 mod wire;
 
+pub use certificates::TlsCredentials;
 pub use error::{CallError, ConnectError, StreamError};
 pub use handler::{ExportedBytes, RpcHandler, RpcReply};
 pub use identity::{ExpectedPeer, ProcessIdentity, ProcessRole};
@@ -45,4 +49,4 @@ pub use peer::{Domestic, Foreign, VerifiedPeer};
 pub use rpc::{RpcMethod, RpcTarget};
 pub use stream::{AnySender, FrameReceiver, FrameSender};
 pub use supervisor::TaskSupervisor;
-pub use trust::{TlsCredentials, TrustBundle};
+pub use trust::{SharedTrust, TrustBundle};

@@ -3,13 +3,13 @@
 //! The handshake decides that once. Only a domestic link can send pinned data.
 
 use std::marker::PhantomData;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Cleared;
+use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::export::Exportable;
 use bytes::Bytes;
 use tokio::sync::Mutex;
@@ -19,6 +19,7 @@ use crate::error::CallError;
 use crate::identity::ExpectedPeer;
 use crate::metrics::{CallDirection, add_to_counter};
 use crate::peer::{Domestic, Foreign, VerifiedPeer};
+use crate::resolve::dial_any;
 use crate::rpc::RpcTarget;
 use crate::stream::{FrameReceiver, FrameSender, PeerContext};
 use crate::transport::{BidiStream, Disconnect, Frame, FrameKind, PeerConnection, Transport};
@@ -100,7 +101,7 @@ pub struct PeerLink<S> {
 /// Dials a peer. A link keeps its dialer, to open a second connection for bulk transfers.
 pub(crate) struct PeerDialer {
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) addr: SocketAddr,
+    pub(crate) addr: HostAddress,
     pub(crate) timeout: Duration,
 }
 
@@ -393,7 +394,8 @@ impl PeerDialer {
     ) -> Result<Arc<dyn PeerConnection>, Disconnect> {
         let deadline = Instant::now() + self.timeout;
         let attempt = timeout_at(deadline, async {
-            let connection = self.transport.dial(self.addr, expected_peer).await?;
+            let connection =
+                dial_any(&self.addr, |ip| self.transport.dial(ip, expected_peer.clone())).await?;
             confirm_accepted(&*connection).await?;
             Ok(connection)
         });

@@ -2,13 +2,13 @@
 //! closes all of them in order at shutdown.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_core::rng::SplitMix64;
+use bailiwick_proto::address::HostAddress;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +26,12 @@ use crate::peer_directory::{PeerDirectory, PeerEntry};
 use crate::stream::PeerContext;
 use crate::supervisor::TaskSupervisor;
 use crate::transport::{Disconnect, Incoming, PeerConnection, Transport};
+
+/// The log tells of a peer after this many failed dials in a row.
+const DIAL_FAILURES_LOGGED: u32 = 3;
+
+/// A dial of this age has lost its first packets, and waits a second or more before it repeats them.
+const DIAL_STALLED_AFTER: Duration = Duration::from_millis(500);
 
 /// Limits of a mesh.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +71,7 @@ type DialResult = Result<Arc<AnyLink>, String>;
 
 enum LinkState {
     Idle,
-    Dialing(watch::Receiver<Option<DialResult>>),
+    Dialing { since: Instant, result: watch::Receiver<Option<DialResult>> },
     Connected(Arc<AnyLink>),
     BackingOff { until: Instant, why: String },
 }
@@ -163,7 +169,7 @@ impl Mesh {
     pub async fn identify_node(
         &self,
         name: &NodeName,
-        addr: SocketAddr,
+        addr: HostAddress,
     ) -> Result<NodeId, Disconnect> {
         add_to_counter(&self.0.metrics.dials, 1);
         let dialed = self.0.new_dialer(addr).dial(ExpectedPeer::Node(name.clone())).await;
@@ -181,7 +187,7 @@ impl Mesh {
         let slots = self.lock_slots();
         slots.get(peer).is_some_and(|slot| match &slot.state {
             LinkState::Connected(link) => link.disconnect_reason().is_none(),
-            LinkState::Idle | LinkState::Dialing(_) | LinkState::BackingOff { .. } => false,
+            LinkState::Idle | LinkState::Dialing { .. } | LinkState::BackingOff { .. } => false,
         })
     }
 
@@ -247,8 +253,8 @@ impl Mesh {
         slot.reset_if_stale(&entry);
         match &slot.state {
             LinkState::Connected(link) => return Ok(DialAttempt::Connected(link.clone())),
-            LinkState::Dialing(dial_result) => {
-                return Ok(DialAttempt::Dialing(dial_result.clone()));
+            LinkState::Dialing { result, .. } => {
+                return Ok(DialAttempt::Dialing(result.clone()));
             }
             LinkState::BackingOff { why, .. } => {
                 return Err(ConnectError::Unreachable { peer: peer.clone(), why: why.clone() });
@@ -256,7 +262,7 @@ impl Mesh {
             LinkState::Idle => {}
         }
         let (result_sender, dial_result) = watch::channel(None);
-        slot.state = LinkState::Dialing(dial_result.clone());
+        slot.state = LinkState::Dialing { since: Instant::now(), result: dial_result.clone() };
         let (inner, activity, peer) = (self.0.clone(), slot.activity.clone(), peer.clone());
         self.0.tasks.spawn_cancellable("dial", async move {
             let outcome = inner.dial_peer(&peer, &entry, activity).await;
@@ -285,7 +291,7 @@ impl PeerSlot {
             LinkState::Connected(link) => link.disconnect_reason().is_some(),
             LinkState::BackingOff { until, .. } => *until <= Instant::now(),
             // A cancelled dial has dropped its sender and never brings a result.
-            LinkState::Dialing(dial_result) => dial_result.has_changed().is_err(),
+            LinkState::Dialing { result, .. } => result.has_changed().is_err(),
             LinkState::Idle => false,
         };
         if over {
@@ -296,7 +302,7 @@ impl PeerSlot {
     fn take_link(&mut self) -> Option<Arc<AnyLink>> {
         match std::mem::replace(&mut self.state, LinkState::Idle) {
             LinkState::Connected(link) => Some(link),
-            LinkState::Idle | LinkState::Dialing(_) | LinkState::BackingOff { .. } => None,
+            LinkState::Idle | LinkState::Dialing { .. } | LinkState::BackingOff { .. } => None,
         }
     }
 }
@@ -329,7 +335,7 @@ impl MeshInner {
         PeerContext { peer, activity, frame_bytes_max: self.config.frame_bytes_max }
     }
 
-    fn new_dialer(&self, addr: SocketAddr) -> PeerDialer {
+    fn new_dialer(&self, addr: HostAddress) -> PeerDialer {
         PeerDialer { transport: self.transport.clone(), addr, timeout: self.config.dial_timeout }
     }
 
@@ -340,7 +346,7 @@ impl MeshInner {
         activity: Arc<PeerActivity>,
     ) -> DialResult {
         add_to_counter(&self.metrics.dials, 1);
-        let dialer = self.new_dialer(entry.addr);
+        let dialer = self.new_dialer(entry.addr.clone());
         let connection = dialer
             .dial(entry.expected_peer.clone())
             .await
@@ -364,14 +370,22 @@ impl MeshInner {
         };
         match outcome {
             Ok(link) => {
+                if slot.failures >= DIAL_FAILURES_LOGGED {
+                    tracing::info!(%peer, "a peer is back");
+                }
                 slot.failures = 0;
                 slot.state = LinkState::Connected(link.clone());
             }
+            // A later dial has overtaken this one.
+            Err(_) if matches!(slot.state, LinkState::Connected(_)) => {}
             Err(why) => {
                 add_to_counter(&self.metrics.dial_failures, 1);
                 slot.failures = slot.failures.saturating_add(1);
                 let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
                 let delay = self.config.backoff.delay_after(slot.failures, &mut rng);
+                if slot.failures == DIAL_FAILURES_LOGGED {
+                    tracing::warn!(%peer, why, "a peer can't be reached");
+                }
                 tracing::debug!(%peer, why, ?delay, "a dial failed");
                 slot.state =
                     LinkState::BackingOff { until: Instant::now() + delay, why: why.clone() };
@@ -425,11 +439,16 @@ impl MeshInner {
         dispatcher.serve_connection(connection, context).await;
     }
 
-    /// Registers an incoming connection of a peer. It ends any back-off, because the peer is back.
+    /// Registers an incoming connection of a peer. The peer is back, so no caller waits for a back-off or a stalled dial.
     fn register_incoming_peer(&self, peer: &NodeId) -> Arc<PeerActivity> {
         let mut slots = self.lock_slots();
         let slot = self.get_or_insert_slot(&mut slots, peer);
-        if matches!(slot.state, LinkState::BackingOff { .. }) {
+        let is_outdated = match &slot.state {
+            LinkState::BackingOff { .. } => true,
+            LinkState::Dialing { since, .. } => since.elapsed() > DIAL_STALLED_AFTER,
+            LinkState::Idle | LinkState::Connected(_) => false,
+        };
+        if is_outdated {
             slot.state = LinkState::Idle;
         }
         slot.activity.record_received(0);

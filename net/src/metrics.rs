@@ -192,6 +192,14 @@ fn call_samples(direction: &'static str, counters: &CallCounters) -> Vec<MetricS
     samples
 }
 
+/// Returns the resident memory of this process. Only Linux tells it.
+#[must_use]
+pub fn read_resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib << 10)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

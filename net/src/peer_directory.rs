@@ -1,10 +1,10 @@
 //! The peer directory: the address of each peer, and the identity to expect there.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bailiwick_core::ids::NodeId;
+use bailiwick_proto::address::HostAddress;
 
 use crate::identity::ExpectedPeer;
 
@@ -12,7 +12,7 @@ use crate::identity::ExpectedPeer;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerEntry {
     /// The address where the peer listens for other peers.
-    pub addr: SocketAddr,
+    pub addr: HostAddress,
     /// The peer that must answer at the address.
     pub expected_peer: ExpectedPeer,
 }
@@ -28,10 +28,10 @@ impl PeerDirectory {
     }
 
     /// Adds a node whose region is not known.
-    pub fn set_node(&self, peer: &NodeId, addr: SocketAddr) {
+    pub fn set_node(&self, peer: &NodeId, addr: impl Into<HostAddress>) {
         self.set(
             peer.clone(),
-            PeerEntry { addr, expected_peer: ExpectedPeer::Node(peer.name.clone()) },
+            PeerEntry { addr: addr.into(), expected_peer: ExpectedPeer::Node(peer.name.clone()) },
         );
     }
 

@@ -10,26 +10,20 @@
 //! ```
 
 use std::fs;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
-};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use zeroize::Zeroizing;
 
-use crate::clock::system_clock;
+use crate::certificates::CertificateAuthority;
 use crate::identity::ProcessIdentity;
 use crate::secret::{self, FileError, SecretBytes};
 use crate::trust::{
-    CERTIFICATE_FILE, KEY_FILE, RawDomain, RawTrust, TRUST_FILE, read_ca, read_trust_file,
+    CERTIFICATE_FILE, DomainTrust, KEY_FILE, TRUST_FILE, TrustBundle, chain_to_pem, der_to_pem,
+    read_trust_file,
 };
 
 /// The folder of the trust bundle, beside the domains' folders.
@@ -42,8 +36,6 @@ pub const CA_KEY_FILE: &str = "ca.key";
 pub const RECEIPT_KEY_FILE: &str = "receipt.key";
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Clocks differ between machines, so a certificate is valid from this long before it was made.
-const CLOCK_SKEW_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The lifetimes of certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +99,7 @@ impl PkiError {
     }
 }
 
-fn creation_error(what: &'static str) -> impl FnOnce(rcgen::Error) -> PkiError {
+pub(crate) fn creation_error(what: &'static str) -> impl FnOnce(rcgen::Error) -> PkiError {
     move |error| PkiError::CreationFailed { what, reason: error.to_string() }
 }
 
@@ -136,7 +128,7 @@ pub fn init_domain(
     lifetimes: CertificateLifetimes,
 ) -> Result<DomainFiles, PkiError> {
     let (home, trust) = (dir.join(domain.as_str()), dir.join(TRUST_DIR));
-    let mut bundle = open_bundle(&trust, cluster, domain)?;
+    check_bundle(&trust, cluster, domain)?;
     create_folder(&home)?;
     let files = DomainFiles {
         ca: home.join(CA_FILE),
@@ -144,20 +136,18 @@ pub fn init_domain(
         receipt_key: home.join(RECEIPT_KEY_FILE),
         trust: trust.clone(),
     };
-    let (certificate, key) = new_ca(cluster, domain, lifetimes)?;
-    secret::create(&files.ca_key, key.as_bytes())?;
-    secret::create_public_file(&files.ca, certificate.as_bytes())?;
-    let (receipt_key, public) = new_receipt_key()?;
-    secret::create(&files.receipt_key, receipt_key.expose())?;
-    let ca_name = format!("{domain}.pem");
-    secret::create_public_file(&trust.join(&ca_name), certificate.as_bytes())?;
-    let entry = RawDomain { ca: vec![ca_name], receipt_key: BASE64.encode(public) };
-    bundle.domains.insert(domain.clone(), entry);
-    write_bundle(&trust, &bundle)?;
+    let root = CertificateAuthority::create_root(&format!("{cluster} {domain} CA"), lifetimes.ca)?;
+    secret::create(&files.ca_key, Zeroizing::new(der_to_pem("PRIVATE KEY", &root.key)).as_bytes())?;
+    secret::create_public_file(&files.ca, chain_to_pem(&root.chain).as_bytes())?;
+    let (private, receipt_key) = new_receipt_key()?;
+    secret::create(&files.receipt_key, private.expose())?;
+    let own = DomainTrust { ca: root.chain.into_iter().map(Into::into).collect(), receipt_key };
+    TrustBundle { cluster: cluster.clone(), domains: [(domain.clone(), own)].into() }
+        .save(&trust)?;
     Ok(files)
 }
 
-/// The files that [`issue_certificate`] made. [`crate::trust::TlsCredentials::load`] reads their folder.
+/// The files that [`issue_certificate`] made. [`crate::TlsCredentials::load`] reads their folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuedFiles {
     /// The certificate.
@@ -189,26 +179,20 @@ pub fn issue_certificate(
             wanted: identity.cluster.clone(),
         });
     }
-    let ca = load_ca(&dir.join(identity.domain.as_str()))?;
-    let key = KeyPair::generate().map_err(creation_error("a key"))?;
-    let params = leaf_certificate_params(identity, names, lifetimes)?;
-    let certificate = params.signed_by(&key, &ca).map_err(creation_error("a certificate"))?;
+    let root = CertificateAuthority::load_root(&dir.join(identity.domain.as_str()))?;
+    let issued = root.create_credentials(identity, names, lifetimes.process)?;
     create_folder(out)?;
     let files = IssuedFiles { certificate: out.join(CERTIFICATE_FILE), key: out.join(KEY_FILE) };
-    secret::create(&files.key, Zeroizing::new(key.serialize_pem()).as_bytes())?;
-    secret::create_public_file(&files.certificate, certificate.pem().as_bytes())?;
+    secret::create(&files.key, Zeroizing::new(der_to_pem("PRIVATE KEY", &issued.key)).as_bytes())?;
+    secret::create_public_file(&files.certificate, chain_to_pem(&issued.chain).as_bytes())?;
     Ok(files)
 }
 
-fn open_bundle(
-    trust: &Path,
-    cluster: &ClusterName,
-    domain: &DomainId,
-) -> Result<RawTrust, PkiError> {
+/// Checks that the bundle in `trust` may get the domain.
+fn check_bundle(trust: &Path, cluster: &ClusterName, domain: &DomainId) -> Result<(), PkiError> {
     let path = trust.join(TRUST_FILE);
     if !path.exists() {
-        create_folder(trust)?;
-        return Ok(RawTrust { cluster: cluster.clone(), domains: Default::default() });
+        return Ok(());
     }
     let bundle = read_trust_file(&path)?;
     if bundle.cluster != *cluster {
@@ -221,86 +205,11 @@ fn open_bundle(
     if bundle.domains.contains_key(domain) {
         return Err(PkiError::DomainExists { path, domain: domain.clone() });
     }
-    Ok(bundle)
-}
-
-/// Writes the bundle to a new file and renames it. So a reader finds either the old bundle or the new one.
-fn write_bundle(trust: &Path, bundle: &RawTrust) -> Result<(), PkiError> {
-    let (path, fresh) = (trust.join(TRUST_FILE), trust.join("trust.toml.new"));
-    let text = toml::to_string(bundle).map_err(|error| PkiError::CreationFailed {
-        what: "the bundle",
-        reason: error.to_string(),
-    })?;
-    if fresh.exists() {
-        fs::remove_file(&fresh).map_err(FileError::io("remove", &fresh))?;
-    }
-    secret::create_public_file(&fresh, text.as_bytes())?;
-    fs::rename(&fresh, &path).map_err(FileError::io("rename", &fresh))?;
-    Ok(secret::sync_parent_dir(&path)?)
+    Ok(())
 }
 
 fn create_folder(path: &Path) -> Result<(), FileError> {
     fs::create_dir_all(path).map_err(FileError::io("create", path))
-}
-
-fn new_ca(
-    cluster: &ClusterName,
-    domain: &DomainId,
-    lifetimes: CertificateLifetimes,
-) -> Result<(String, Zeroizing<String>), PkiError> {
-    let key = KeyPair::generate().map_err(creation_error("a key"))?;
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, format!("{cluster} {domain} CA"));
-    // The CA may not sign other CAs. It signs only certificates of processes.
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    set_validity_period(&mut params, lifetimes.ca);
-    let certificate = params.self_signed(&key).map_err(creation_error("a CA"))?;
-    Ok((certificate.pem(), Zeroizing::new(key.serialize_pem())))
-}
-
-fn load_ca(home: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
-    let (path, key_path) = (home.join(CA_FILE), home.join(CA_KEY_FILE));
-    let mend = "make the domain's CA with `bailiwick pki init`";
-    // No process would believe a certificate of an expired CA.
-    read_ca(&path, system_clock())?;
-    let pem = fs::read_to_string(&path).map_err(FileError::io("read", &path))?;
-    let key = secret::read(&key_path)?;
-    let key = std::str::from_utf8(key.expose()).ok().and_then(|key| KeyPair::from_pem(key).ok());
-    let key = key.ok_or_else(|| FileError::content(&key_path, "not a private key", mend))?;
-    Ok(Issuer::from_ca_cert_pem(&pem, key)
-        .map_err(|error| FileError::content(&path, error, mend))?)
-}
-
-fn leaf_certificate_params(
-    identity: &ProcessIdentity,
-    names: &[String],
-    lifetimes: CertificateLifetimes,
-) -> Result<CertificateParams, PkiError> {
-    let text = |text: &str| text.to_owned().try_into().map_err(creation_error("a name"));
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, identity.name.as_str());
-    params.subject_alt_names.push(SanType::URI(text(&identity.to_string())?));
-    for name in names {
-        params.subject_alt_names.push(match name.parse::<IpAddr>() {
-            Ok(address) => SanType::IpAddress(address),
-            Err(_) => SanType::DnsName(text(name)?),
-        });
-    }
-    params.is_ca = IsCa::ExplicitNoCa;
-    params.use_authority_key_identifier_extension = true;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages =
-        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    set_validity_period(&mut params, lifetimes.process);
-    Ok(params)
-}
-
-fn set_validity_period(params: &mut CertificateParams, lifetime: Duration) {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let epoch = rcgen::date_time_ymd(1970, 1, 1);
-    params.not_before = epoch + now.saturating_sub(CLOCK_SKEW_MAX);
-    params.not_after = epoch + now.saturating_add(lifetime);
 }
 
 fn new_receipt_key() -> Result<(SecretBytes, [u8; 32]), PkiError> {

@@ -8,18 +8,18 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::TlsCredentials;
+use crate::certificates::ConnectionGuard;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::tls::{ALPN_PEER, PeerVerifier, SERVER_NAME};
 use crate::transport::{
     BidiStream, Disconnect, Frame, FrameKind, FrameSink, FrameSource, Incoming, PeerConnection,
     Transport,
 };
-use crate::trust::TlsCredentials;
 
 mod config;
 mod error;
@@ -116,7 +116,8 @@ impl QuicTransport {
             match answer {
                 HandshakeAnswer::Begin(place) => {
                     let places = Arc::clone(&self.handshake_places);
-                    return Some(QuicIncoming { incoming, place, places });
+                    let verifier = Arc::clone(&self.peer_verifier);
+                    return Some(QuicIncoming { incoming, place, places, verifier });
                 }
                 // The address may be forged. A peer that really has it dials again with proof.
                 HandshakeAnswer::ProveAddress => drop(incoming.retry()),
@@ -135,7 +136,7 @@ fn transport_config(config: &QuicConfig) -> Result<quinn::TransportConfig, QuicE
     transport
         .max_idle_timeout(Some(idle))
         .mtu_discovery_config(Some(mtu))
-        .keep_alive_interval(Some(config.idle_timeout / 3))
+        .keep_alive_interval(Some(config.idle_timeout / 2))
         .max_concurrent_bidi_streams(config.streams_max.into())
         .max_concurrent_uni_streams(0_u32.into())
         .stream_receive_window(config.stream_window_bytes.into())
@@ -147,16 +148,10 @@ fn transport_config(config: &QuicConfig) -> Result<quinn::TransportConfig, QuicE
 
 /// Returns the settings of the UDP endpoint.
 ///
-/// The key for stateless resets is derived from the process's private key, so it outlives the process. A process that
-/// restarts at its old address therefore tells its peers at once that their connections are gone.
+/// The key for stateless resets outlives the process. One that restarts at its old address therefore tells its peers
+/// at once that their connections are gone.
 fn endpoint_config(credentials: &TlsCredentials) -> Result<quinn::EndpointConfig, QuicError> {
-    let key = credentials.private_key().map_err(QuicError::Config)?;
-    let derived = hmac::sign(
-        &hmac::Key::new(hmac::HMAC_SHA256, key.secret_der()),
-        b"bailiwick stateless reset",
-    );
-    let reset = hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref());
-    let mut config = quinn::EndpointConfig::new(Arc::new(reset));
+    let mut config = quinn::EndpointConfig::new(Arc::new(credentials.reset_key.clone()));
     let bytes = config.max_udp_payload_size(DATAGRAM_BYTES_MAX).map(drop);
     bytes.map_err(|error| QuicError::Config(error.to_string()))?;
     config.cid_generator(|| Box::new(RandomConnectionIds(SystemRandom::new())));
@@ -198,7 +193,8 @@ impl Transport for QuicTransport {
             let connecting = self.endpoint.connect_with(config, addr, SERVER_NAME);
             connecting.map_err(|error| Disconnect::Io(error.to_string()))
         });
-        Box::pin(async move { identify_connection(connecting?.await) })
+        let verifier = Arc::clone(&self.peer_verifier);
+        Box::pin(async move { identify_connection(connecting?.await, &verifier) })
     }
 
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>> {
@@ -226,6 +222,7 @@ struct QuicIncoming {
     /// Held until the handshake ends.
     place: OwnedSemaphorePermit,
     places: Arc<HandshakePlaces>,
+    verifier: Arc<PeerVerifier>,
 }
 
 impl Incoming for QuicIncoming {
@@ -233,11 +230,11 @@ impl Incoming for QuicIncoming {
         self: Box<Self>,
     ) -> BoxFuture<'static, Result<Arc<dyn PeerConnection>, Disconnect>> {
         Box::pin(async move {
-            let Self { incoming, place: _place, places } = *self;
+            let Self { incoming, place: _place, places, verifier } = *self;
             let address = incoming.remote_address().ip();
             let connecting =
                 incoming.accept().map_err(|error| connection_error_to_disconnect(&error))?;
-            let connection = identify_connection(connecting.await)?;
+            let connection = identify_connection(connecting.await, &verifier)?;
             places.add_known_address(address);
             Ok(connection)
         })
@@ -251,27 +248,48 @@ impl Incoming for QuicIncoming {
 struct QuicConnection {
     connection: quinn::Connection,
     peer: ProcessIdentity,
+    guard: Arc<ConnectionGuard>,
 }
 
 /// Reads the peer's identity from its certificate, which the handshake has verified.
 fn identify_connection(
     connected: Result<quinn::Connection, quinn::ConnectionError>,
+    verifier: &PeerVerifier,
 ) -> Result<Arc<dyn PeerConnection>, Disconnect> {
     let connection = connected.map_err(|error| connection_error_to_disconnect(&error))?;
     let chain = connection.peer_identity();
     let chain = chain.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-    let certificate = chain.as_ref().and_then(|chain| chain.first());
+    let chain = chain.map(|chain| *chain).unwrap_or_default();
     let certificate =
-        certificate.ok_or_else(|| Disconnect::Refused("no certificate".to_owned()))?;
+        chain.first().ok_or_else(|| Disconnect::Refused("no certificate".to_owned()))?;
     let peer = ProcessIdentity::from_certificate(certificate)
         .map_err(|error| Disconnect::Refused(error.to_string()))?;
-    Ok(Arc::new(QuicConnection { connection, peer }))
+    let handle = connection.clone();
+    let guard =
+        verifier.guard_connection(chain, move || handle.close(CONNECTION_CLOSED_CODE, b"refused"));
+    Ok(Arc::new(QuicConnection { connection, peer, guard }))
 }
 
-fn quinn_to_bidi_stream((sink, source): (quinn::SendStream, quinn::RecvStream)) -> BidiStream {
-    BidiStream {
-        sink: Box::new(QuicSink { stream: sink, state: SinkState::BetweenFrames }),
-        source: Box::new(QuicSource { stream: source, buffer: BytesMut::new() }),
+impl QuicConnection {
+    fn wrap_stream(
+        &self,
+        opened: Result<(quinn::SendStream, quinn::RecvStream), quinn::ConnectionError>,
+    ) -> Result<BidiStream, Disconnect> {
+        let (sink, source) = opened.map_err(|error| connection_error_to_disconnect(&error))?;
+        // A stream keeps its connection open, so it must keep it revocable too.
+        let guard = || Arc::clone(&self.guard);
+        Ok(BidiStream {
+            sink: Box::new(QuicSink {
+                stream: sink,
+                state: SinkState::BetweenFrames,
+                _guard: guard(),
+            }),
+            source: Box::new(QuicSource {
+                stream: source,
+                buffer: BytesMut::new(),
+                _guard: guard(),
+            }),
+        })
     }
 }
 
@@ -281,23 +299,11 @@ impl PeerConnection for QuicConnection {
     }
 
     fn open_stream(&self) -> BoxFuture<'_, Result<BidiStream, Disconnect>> {
-        Box::pin(async move {
-            self.connection
-                .open_bi()
-                .await
-                .map(quinn_to_bidi_stream)
-                .map_err(|e| connection_error_to_disconnect(&e))
-        })
+        Box::pin(async move { self.wrap_stream(self.connection.open_bi().await) })
     }
 
     fn accept_stream(&self) -> BoxFuture<'_, Result<BidiStream, Disconnect>> {
-        Box::pin(async move {
-            self.connection
-                .accept_bi()
-                .await
-                .map(quinn_to_bidi_stream)
-                .map_err(|e| connection_error_to_disconnect(&e))
-        })
+        Box::pin(async move { self.wrap_stream(self.connection.accept_bi().await) })
     }
 
     fn disconnect_reason(&self) -> Option<Disconnect> {
@@ -324,6 +330,7 @@ enum SinkState {
 struct QuicSink {
     stream: quinn::SendStream,
     state: SinkState,
+    _guard: Arc<ConnectionGuard>,
 }
 
 impl FrameSink for QuicSink {
@@ -394,6 +401,7 @@ struct QuicSource {
     stream: quinn::RecvStream,
     /// Bytes that were read but not yet returned. They survive a `recv` that is dropped.
     buffer: BytesMut,
+    _guard: Arc<ConnectionGuard>,
 }
 
 impl QuicSource {

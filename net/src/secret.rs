@@ -59,7 +59,8 @@ impl FileError {
         }
     }
 
-    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    /// Wraps an error of the operating system.
+    pub fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path, source }
     }
@@ -140,6 +141,19 @@ pub fn replace_public_file(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
         file.sync_all()
     });
     made.map_err(FileError::io("write", &fresh))?;
+    std::fs::rename(&fresh, path).map_err(FileError::io("replace", path))?;
+    sync_parent_dir(path)
+}
+
+/// Replaces a secret file as [`replace_public_file`] does, with mode 0600.
+///
+/// # Errors
+/// As [`replace_public_file`].
+pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    let fresh = path.with_extension("next");
+    // An earlier try may have left the file. If it stays, the next call says so.
+    let _ = std::fs::remove_file(&fresh);
+    create(&fresh, bytes)?;
     std::fs::rename(&fresh, path).map_err(FileError::io("replace", path))?;
     sync_parent_dir(path)
 }

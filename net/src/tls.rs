@@ -3,25 +3,27 @@
 //! The CA of the domain that a certificate names must have signed the certificate. So no other domain can issue one
 //! for an `eu` node. DNS names are not checked.
 
+mod rustls_verifier;
+
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use bailiwick_proto::edge::Revocation;
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, OtherError,
-    PeerMisbehaved, RootCertStore, ServerConfig, SignatureScheme,
-};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
+use self::rustls_verifier::RustlsVerifier;
+use crate::certificates::{CertificateDetails, ConnectionGuard, OpenConnections, is_chain_ended};
 use crate::identity::{ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity};
-use crate::trust::{TlsCredentials, TrustBundle};
+use crate::secret::FileError;
+use crate::{SharedTrust, TlsCredentials, TrustBundle};
 
 /// The ALPN name of the protocol between nodes, over QUIC.
 pub const ALPN_PEER: &[u8] = b"bailiwick/1";
@@ -41,21 +43,22 @@ pub enum TlsError {
         /// The library's message.
         reason: String,
     },
-    /// This process's certificate can't be used, for example because the key does not belong to it.
-    #[error("the certificate of {identity} cannot be used: {reason}")]
-    OwnCertificate {
-        /// The identity in the certificate.
-        identity: Box<ProcessIdentity>,
-        /// The library's message.
-        reason: String,
-    },
+    /// A file of certificates or keys can't be used.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The library does not offer TLS 1.3.
+    #[error("cannot set TLS up: {0}")]
+    Library(#[from] rustls::Error),
 }
 
 impl TlsError {
     /// The kind of failure.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
+        match self {
+            Self::File(error) => error.kind(),
+            Self::Ca { .. } | Self::Library(_) => ErrorKind::Invalid,
+        }
     }
 }
 
@@ -84,6 +87,9 @@ pub enum PeerRefusal {
         /// The library's message.
         reason: String,
     },
+    /// The domain has revoked the certificate, or the key that signed it.
+    #[error("the certificate of {0} is revoked")]
+    Revoked(Box<ProcessIdentity>),
     /// The peer is not the expected one.
     #[error(transparent)]
     Unexpected(#[from] IdentityMismatch),
@@ -97,13 +103,16 @@ struct DomainRoots {
 /// Verifies peers' certificates. It has the CA of every domain.
 pub struct PeerVerifier {
     cluster: ClusterName,
-    domains: BTreeMap<DomainId, DomainRoots>,
+    trust: SharedTrust,
+    domains: RwLock<BTreeMap<DomainId, DomainRoots>>,
+    revocations: RwLock<Vec<Revocation>>,
+    connections: OpenConnections,
     provider: Arc<CryptoProvider>,
 }
 
 impl fmt::Debug for PeerVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "PeerVerifier({}, {:?})", self.cluster, self.domains.keys())
+        write!(f, "PeerVerifier({})", self.cluster)
     }
 }
 
@@ -119,7 +128,28 @@ impl PeerVerifier {
     /// # Errors
     /// [`TlsError::Ca`] when a CA's certificate can't be used.
     pub fn new(bundle: &TrustBundle) -> Result<Arc<Self>, TlsError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier = Self {
+            cluster: bundle.cluster.clone(),
+            trust: SharedTrust::new(bundle.clone()),
+            domains: RwLock::default(),
+            revocations: RwLock::default(),
+            connections: OpenConnections::default(),
+            provider: Arc::new(rustls::crypto::ring::default_provider()),
+        };
+        verifier.replace_bundle(bundle.clone()).map(|()| Arc::new(verifier))
+    }
+
+    /// Returns the trust bundle. It follows [`PeerVerifier::replace_bundle`].
+    #[must_use]
+    pub fn trust(&self) -> &SharedTrust {
+        &self.trust
+    }
+
+    /// Trusts another bundle from now on, and cuts the connections that it does not vouch for.
+    ///
+    /// # Errors
+    /// [`TlsError::Ca`] when a CA's certificate can't be used. The old bundle then stays.
+    pub fn replace_bundle(&self, bundle: TrustBundle) -> Result<(), TlsError> {
         let mut domains = BTreeMap::new();
         for (domain, trust) in &bundle.domains {
             let refused = |reason: String| TlsError::Ca { domain: domain.clone(), reason };
@@ -129,12 +159,76 @@ impl PeerVerifier {
             }
             let roots = Arc::new(roots);
             let client_verifier =
-                WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+                WebPkiClientVerifier::builder_with_provider(roots.clone(), self.provider.clone())
                     .build()
                     .map_err(|error| refused(error.to_string()))?;
             domains.insert(domain.clone(), DomainRoots { roots, client_verifier });
         }
-        Ok(Arc::new(Self { cluster: bundle.cluster.clone(), domains, provider }))
+        self.trust.replace(bundle);
+        *self.domains.write().unwrap_or_else(PoisonError::into_inner) = domains;
+        self.connections.list().iter().for_each(|open| self.cut_if_refused(open));
+        Ok(())
+    }
+
+    /// Refuses further certificates, and cuts their connections. No revocation is ever taken back.
+    pub fn add_revocations(&self, revocations: &[Revocation]) {
+        let mut known = self.revocations.write().unwrap_or_else(PoisonError::into_inner);
+        let new = Vec::from_iter(revocations.iter().filter(|told| !known.contains(told)).cloned());
+        if !new.is_empty() {
+            known.extend(new);
+            drop(known);
+            self.connections.list().iter().for_each(|open| self.cut_if_refused(open));
+        }
+    }
+
+    /// Calls `cut` once `chain` is no longer trusted, as long as the guard exists.
+    pub(crate) fn guard_connection(
+        &self,
+        chain: Vec<CertificateDer<'static>>,
+        cut: impl Fn() + Send + Sync + 'static,
+    ) -> Arc<ConnectionGuard> {
+        let guard =
+            Arc::new(ConnectionGuard { chain, verified_at: UnixTime::now(), cut: Box::new(cut) });
+        self.connections.add(&guard);
+        // A revocation may have come since the handshake.
+        self.cut_if_refused(&guard);
+        guard
+    }
+
+    fn cut_if_refused(&self, connection: &ConnectionGuard) {
+        if let Err(refused) = self.verify_chain(&connection.chain, connection.verified_at) {
+            tracing::warn!(%refused, "a connection is cut");
+            (connection.cut)();
+        }
+    }
+
+    /// Checks whether peers with this trust would accept `credentials` now.
+    ///
+    /// # Errors
+    /// Their [`PeerRefusal`].
+    pub fn check_own(&self, credentials: &TlsCredentials) -> Result<(), PeerRefusal> {
+        self.verify_chain(&credentials.certificate_chain(), UnixTime::now())
+    }
+
+    fn verify_chain(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Result<(), PeerRefusal> {
+        let (own, intermediates) = chain.split_first().ok_or(IdentityError::Uris { found: 0 })?;
+        self.verify_peer(PeerTlsRole::Client, &ExpectedPeer::AnyMember, own, intermediates, at)
+            .map(drop)
+    }
+
+    fn is_revoked<'a>(
+        &self,
+        holder: &ProcessIdentity,
+        chain: impl Iterator<Item = &'a CertificateDer<'a>>,
+    ) -> bool {
+        let revocations = self.revocations.read().unwrap_or_else(PoisonError::into_inner);
+        !revocations.is_empty() && {
+            let chain: Option<Vec<_>> =
+                chain.map(|der| CertificateDetails::from_der(der)).collect();
+            revocations.iter().any(|revoked| {
+                is_chain_ended(chain.as_deref().unwrap_or_default(), holder, revoked)
+            })
+        }
     }
 
     /// Verifies a peer's certificate and returns the peer's identity.
@@ -154,7 +248,9 @@ impl PeerVerifier {
             return Err(PeerRefusal::Cluster { found: identity.cluster, own });
         }
         let domain = &identity.domain;
-        let roots = self.domains.get(domain).ok_or_else(|| PeerRefusal::Domain(domain.clone()))?;
+        let intermediates = if identity.role.needs_root() { &[] } else { intermediates };
+        let domains = self.domains.read().unwrap_or_else(PoisonError::into_inner);
+        let roots = domains.get(domain).ok_or_else(|| PeerRefusal::Domain(domain.clone()))?;
         let chained = match peer_role {
             PeerTlsRole::Client => roots
                 .client_verifier
@@ -168,6 +264,9 @@ impl PeerVerifier {
             domain: domain.clone(),
             reason: error.to_string(),
         })?;
+        if self.is_revoked(&identity, [certificate].into_iter().chain(intermediates)) {
+            return Err(PeerRefusal::Revoked(Box::new(identity)));
+        }
         expected_peer.check_identity(&identity)?;
         Ok(identity)
     }
@@ -191,22 +290,18 @@ impl PeerVerifier {
     /// Returns the TLS configuration for accepting connections from `expected_peer`. Both sides show certificates.
     ///
     /// # Errors
-    /// [`TlsError::OwnCertificate`] when the credentials can't be used.
+    /// [`TlsError::Library`].
     pub fn server_config(
         self: &Arc<Self>,
         credentials: &TlsCredentials,
         expected_peer: ExpectedPeer,
         alpn: &[u8],
     ) -> Result<ServerConfig, TlsError> {
-        let refused = credentials_error(credentials);
         let verifier = Arc::new(RustlsVerifier { peer_verifier: self.clone(), expected_peer });
-        let key = credentials.private_key().map_err(&refused)?;
         let mut config = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| refused(error.to_string()))?
+            .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(verifier)
-            .with_single_cert(credentials.certificate_chain(), key)
-            .map_err(|error| refused(error.to_string()))?;
+            .with_cert_resolver(credentials.cell.clone());
         config.alpn_protocols = vec![alpn.to_vec()];
         // Each connection verifies the peer again. A resumed session would outlive a change of the trust bundle.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -218,169 +313,23 @@ impl PeerVerifier {
     /// Returns the TLS configuration for dialing `expected_peer`. Both sides show certificates.
     ///
     /// # Errors
-    /// [`TlsError::OwnCertificate`] when the credentials can't be used.
+    /// [`TlsError::Library`].
     pub fn client_config(
         self: &Arc<Self>,
         credentials: &TlsCredentials,
         expected_peer: ExpectedPeer,
         alpn: &[u8],
     ) -> Result<ClientConfig, TlsError> {
-        let refused = credentials_error(credentials);
         let verifier = Arc::new(RustlsVerifier { peer_verifier: self.clone(), expected_peer });
-        let key = credentials.private_key().map_err(&refused)?;
         let mut config = ClientConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| refused(error.to_string()))?
+            .with_protocol_versions(&[&rustls::version::TLS13])?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
-            .with_client_auth_cert(credentials.certificate_chain(), key)
-            .map_err(|error| refused(error.to_string()))?;
+            .with_client_cert_resolver(credentials.cell.clone());
         config.alpn_protocols = vec![alpn.to_vec()];
         config.resumption = Resumption::disabled();
         config.enable_sni = false;
         config.enable_early_data = false;
         Ok(config)
-    }
-}
-
-fn credentials_error(credentials: &TlsCredentials) -> impl Fn(String) -> TlsError {
-    let identity = Box::new(credentials.identity().clone());
-    move |reason| TlsError::OwnCertificate { identity: identity.clone(), reason }
-}
-
-/// Prints a refusal's message in `Debug` too, because rustls shows the reason with `Debug`.
-struct DisplayAsDebug(PeerRefusal);
-
-impl fmt::Debug for DisplayAsDebug {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
-    }
-}
-
-impl fmt::Display for DisplayAsDebug {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
-    }
-}
-
-impl std::error::Error for DisplayAsDebug {}
-
-/// Adapts [`PeerVerifier`] to the verifier traits of rustls.
-#[derive(Debug)]
-struct RustlsVerifier {
-    peer_verifier: Arc<PeerVerifier>,
-    expected_peer: ExpectedPeer,
-}
-
-impl RustlsVerifier {
-    fn verify_certificate(
-        &self,
-        peer_role: PeerTlsRole,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), rustls::Error> {
-        match self.peer_verifier.verify_peer(
-            peer_role,
-            &self.expected_peer,
-            certificate,
-            intermediates,
-            now,
-        ) {
-            Ok(_) => Ok(()),
-            Err(refused) => {
-                tracing::warn!(%refused, "a peer's certificate was refused");
-                let reason = CertificateError::Other(OtherError(Arc::new(DisplayAsDebug(refused))));
-                Err(rustls::Error::InvalidCertificate(reason))
-            }
-        }
-    }
-
-    fn verify_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, self.peer_verifier.algorithms())
-    }
-}
-
-/// Returns the error for a TLS 1.2 signature. Only TLS 1.3 is offered, so rustls should never ask for one.
-fn tls12_error() -> rustls::Error {
-    rustls::Error::PeerMisbehaved(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)
-}
-
-impl ServerCertVerifier for RustlsVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        self.verify_certificate(PeerTlsRole::Server, end_entity, intermediates, now)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _message: &[u8],
-        _cert: &CertificateDer<'_>,
-        _dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Err(tls12_error())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verify_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.peer_verifier.algorithms().supported_schemes()
-    }
-}
-
-impl ClientCertVerifier for RustlsVerifier {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
-    }
-
-    fn verify_client_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, rustls::Error> {
-        self.verify_certificate(PeerTlsRole::Client, end_entity, intermediates, now)?;
-        Ok(ClientCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _message: &[u8],
-        _cert: &CertificateDer<'_>,
-        _dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Err(tls12_error())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verify_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.peer_verifier.algorithms().supported_schemes()
     }
 }

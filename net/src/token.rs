@@ -23,6 +23,7 @@ mod verifier;
 
 pub use access::check_access;
 pub use bailiwick_proto::token_scope::TokenScope;
+pub use discovery::parse_safe_url;
 pub use key_file::TokenSetupError;
 pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};

@@ -49,6 +49,12 @@ pub enum Disconnect {
     Io(String),
 }
 
+impl From<std::io::Error> for Disconnect {
+    fn from(error: std::io::Error) -> Self {
+        Self::Io(error.to_string())
+    }
+}
+
 /// The kind of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameKind {

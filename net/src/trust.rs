@@ -1,20 +1,20 @@
-//! The trust bundle and the credentials of a process. Both are read from files.
+//! The trust bundle: the root CA and the receipt key of each domain.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use bailiwick_core::ids::{ClusterName, DomainId, UnixMillis};
-use bailiwick_core::pinned::LocalDomain;
+use bailiwick_proto::edge::TrustedDomain;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::clock::system_clock;
-use crate::identity::ProcessIdentity;
-use crate::secret::{self, FileError, SecretBytes};
+use crate::secret::{self, FileError};
 
 /// The main file of a trust bundle, in the bundle's folder.
 pub const TRUST_FILE: &str = "trust.toml";
@@ -43,7 +43,7 @@ pub(crate) struct RawDomain {
 }
 
 /// The CA and the receipt key of one domain.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainTrust {
     /// The certificates of the domain's own CA.
     pub ca: Vec<CertificateDer<'static>>,
@@ -52,7 +52,7 @@ pub struct DomainTrust {
 }
 
 /// The CA of each domain. No two domains share a CA.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustBundle {
     /// The cluster.
     pub cluster: ClusterName,
@@ -88,6 +88,65 @@ impl TrustBundle {
         Ok(bundle)
     }
 
+    /// Returns the domains in the form in which they travel.
+    #[must_use]
+    pub fn to_entries(&self) -> Vec<TrustedDomain> {
+        let entries = self.domains.iter().map(|(domain, trust)| TrustedDomain {
+            domain: domain.to_string(),
+            roots: trust.ca.iter().map(|root| root.to_vec()).collect(),
+            receipt_key: trust.receipt_key.to_vec(),
+        });
+        entries.collect()
+    }
+
+    /// Returns the bundle with further domains. A domain that it has already must be the same.
+    ///
+    /// # Errors
+    /// A [`FileError`] if an entry is malformed, contradicts the bundle, or shares a key with another domain.
+    pub fn with_entries(&self, entries: &[TrustedDomain]) -> Result<Self, FileError> {
+        let (mut bundle, path) = (self.clone(), Path::new(TRUST_FILE));
+        let refused =
+            |what: String| FileError::content(path, what, "compare it with the operator's");
+        for entry in entries {
+            let (Ok(domain), Ok(receipt_key), false) =
+                (entry.domain.parse(), entry.receipt_key[..].try_into(), entry.roots.is_empty())
+            else {
+                return Err(refused("the entry of a domain is malformed".into()));
+            };
+            let ca = entry.roots.iter().cloned().map(CertificateDer::from).collect();
+            let known = bundle.domains.entry(domain).or_insert(DomainTrust { ca, receipt_key });
+            if known.receipt_key != receipt_key {
+                return Err(refused(format!("it has another domain {}", entry.domain)));
+            }
+        }
+        bundle.check_distinct_keys(path).map(|()| bundle)
+    }
+
+    /// Adds the domains that the bundle in `dir` lacks. A reader finds either the old bundle or the new one.
+    ///
+    /// # Errors
+    /// A [`FileError`] if a file can't be written.
+    pub fn save(&self, dir: &Path) -> Result<(), FileError> {
+        let path = dir.join(TRUST_FILE);
+        std::fs::create_dir_all(dir).map_err(FileError::io("create", dir))?;
+        let mut raw = match path.exists() {
+            true => read_trust_file(&path)?,
+            false => RawTrust { cluster: self.cluster.clone(), domains: BTreeMap::new() },
+        };
+        for (domain, trust) in &self.domains {
+            if !raw.domains.contains_key(domain) {
+                let name = format!("{domain}.pem");
+                secret::replace_public_file(&dir.join(&name), chain_to_pem(&trust.ca).as_bytes())?;
+                let entry =
+                    RawDomain { ca: vec![name], receipt_key: BASE64.encode(trust.receipt_key) };
+                raw.domains.insert(domain.clone(), entry);
+            }
+        }
+        let text = toml::to_string(&raw)
+            .map_err(|error| FileError::content(&path, error, "report this"))?;
+        secret::replace_public_file(&path, text.as_bytes())
+    }
+
     /// Checks that no two domains share a key. A shared CA key could issue certificates for the nodes of both domains,
     /// even if each has a certificate of its own. A shared receipt key could sign the consent of both domains' users.
     fn check_distinct_keys(&self, path: &Path) -> Result<(), FileError> {
@@ -111,6 +170,38 @@ impl TrustBundle {
         }
         Ok(())
     }
+}
+
+/// The trust bundle of a running process. All clones see a new one.
+#[derive(Debug, Clone)]
+pub struct SharedTrust(Arc<RwLock<Arc<TrustBundle>>>);
+
+impl SharedTrust {
+    /// Begins with `bundle`.
+    #[must_use]
+    pub fn new(bundle: TrustBundle) -> Self {
+        Self(Arc::new(RwLock::new(Arc::new(bundle))))
+    }
+
+    /// Returns the bundle as it is now.
+    #[must_use]
+    pub fn current(&self) -> Arc<TrustBundle> {
+        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn replace(&self, bundle: TrustBundle) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(bundle);
+    }
+}
+
+/// Writes certificates as the text of a file.
+pub(crate) fn chain_to_pem(chain: &[impl AsRef<[u8]>]) -> String {
+    chain.iter().map(|certificate| der_to_pem("CERTIFICATE", certificate.as_ref())).collect()
+}
+
+pub(crate) fn der_to_pem(label: &str, der: &[u8]) -> String {
+    let layout = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new(label, der), layout)
 }
 
 /// Drops the mark that some editors write at the start of a file. Parsers of JSON and PEM take it for content.
@@ -173,7 +264,7 @@ fn expiry_date_if_past(certificate: &X509Certificate<'_>, now: UnixMillis) -> Op
     (now.0 / 1000 > last_second).then(|| date.to_string())
 }
 
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
     let pem = std::fs::read(path).map_err(FileError::io("read", path))?;
     let pem = strip_byte_order_mark(&pem);
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
@@ -185,63 +276,10 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileEr
     Ok(certificates)
 }
 
-/// The certificate chain and the private key with which a process proves its identity.
-pub struct TlsCredentials {
-    identity: ProcessIdentity,
-    chain: Vec<CertificateDer<'static>>,
-    key: SecretBytes,
-}
-
-impl TlsCredentials {
-    /// Reads `cert.pem` and `key.pem` in `dir`.
-    ///
-    /// # Errors
-    /// A [`FileError`] that names the wrong file. It is also an error if other users than the owner may read the key.
-    pub fn load(dir: &Path) -> Result<Self, FileError> {
-        let (certificate, key_path) = (dir.join(CERTIFICATE_FILE), dir.join(KEY_FILE));
-        let mend = "issue it again with `bailiwick pki issue`";
-        let chain = read_certificates(&certificate)?;
-        let own = chain.first();
-        let own =
-            own.ok_or_else(|| FileError::content(&certificate, "no certificate in it", mend))?;
-        let identity = ProcessIdentity::from_certificate(own)
-            .map_err(|error| FileError::content(&certificate, error, mend))?;
-        if let Some(date) =
-            expiry_date_if_past(&parse_certificate(&certificate, own)?, system_clock())
-        {
-            tracing::error!(date, "this process's certificate has expired, so its peers refuse it");
-        }
-        let key = secret::read(&key_path)?;
-        let credentials = Self { identity, chain, key };
-        credentials.private_key().map_err(|what| FileError::content(&key_path, what, mend))?;
-        Ok(credentials)
-    }
-
-    /// Returns the process's identity.
-    #[must_use]
-    pub fn identity(&self) -> &ProcessIdentity {
-        &self.identity
-    }
-
-    /// Returns the process's domain, as its certificate attests.
-    #[must_use]
-    pub fn local_domain(&self) -> LocalDomain {
-        LocalDomain::from_certificate(self.identity.domain.clone())
-    }
-
-    pub(crate) fn certificate_chain(&self) -> Vec<CertificateDer<'static>> {
-        self.chain.clone()
-    }
-
-    pub(crate) fn private_key(&self) -> Result<PrivateKeyDer<'static>, String> {
-        let pem = strip_byte_order_mark(self.key.expose());
-        PrivateKeyDer::from_pem_slice(pem).map_err(|error| error.to_string())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::TlsCredentials;
     use crate::pki::{self, CertificateLifetimes};
 
     fn refusal(bundle: &str) -> String {

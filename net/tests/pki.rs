@@ -150,7 +150,8 @@ async fn serve(
     let addr = listener.local_addr().unwrap();
     let credentials = issue(dir, own, CertificateLifetimes::default());
     let tls = judge(dir).server_config(&credentials, expected_peer, ALPN_GRPC).unwrap();
-    let incoming = grpc::accept_connections(listener, tls, AcceptLimits::default(), tasks);
+    let incoming =
+        grpc::accept_connections(listener, tls, judge(dir), AcceptLimits::default(), tasks);
     let service = tower::service_fn(|request: http::Request<Body>| async move {
         let peer = request.extensions().get::<PeerInfo>().unwrap().identity.to_string();
         let peer = base64::engine::general_purpose::STANDARD.encode(peer);

@@ -1,5 +1,6 @@
 //! The configuration of a node. It turns raw text into checked values, and reports all errors at once.
 
+mod cluster;
 mod learning;
 mod ranking;
 
@@ -9,12 +10,18 @@ use std::path::PathBuf;
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::policy::Service;
 use bailiwick_net::config_file::read_config_file;
+use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_net::token::{RawTokens, TokenSettings};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_raft::store::StoreOptions;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
+pub use self::cluster::{ClusterSettings, RawCluster};
 pub use self::learning::RawLearning;
 pub use self::ranking::{RankingConfig, RawRanking};
 use crate::cluster::SeedPeer;
+use crate::crypto::{KeyFolder, VaultTransit};
 use crate::learning::LearningSettings;
 
 /// The default number of users groups in a domain.
@@ -25,81 +32,103 @@ const SNAPSHOT_EVERY_MIN: u64 = 10;
 const LOG_SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 const LOG_SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-/// The configuration as it is written in the file.
-///
-/// The configuration can't say where the node is located. Only the node's certificate says that.
-#[derive(Debug, Clone, Deserialize)]
+/// The settings of a node. None says where the node stands: only its certificate does.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
-    /// The folder for log, state and snapshots.
+    /// The folder for log, state, snapshots, models and decisions. Every write waits for a sync of its disk.
+    #[schemars(example = &"/var/lib/bailiwick")]
     pub data_dir: PathBuf,
-    /// The folder of the domain's keys. It must never be inside `data_dir`.
+    /// The folder of the domain's keys. It can't be inside `data_dir`, so that a copied disk has no keys.
+    #[schemars(example = &"/etc/bailiwick/keys")]
     pub keys_dir: PathBuf,
-    /// The file with the cluster's secret.
+    /// The file with the cluster's secret, outside `data_dir` too.
+    #[schemars(example = &"/etc/bailiwick/cluster.key")]
     pub cluster_key: PathBuf,
-    /// The folder with `cert.pem` and `key.pem`.
+    /// The folder with `cert.pem` and `key.pem`. The node reads it again when it changes, and renews what `join` got.
+    #[schemars(example = &"/etc/bailiwick/identity")]
     pub credentials_dir: PathBuf,
-    /// The folder with `trust.toml` and the CAs that it names.
+    /// The folder with `trust.toml`, the CAs that it names, and `owners.toml`. New CAs count without a restart.
+    #[schemars(example = &"/etc/bailiwick/trust")]
     pub trust_dir: PathBuf,
-    /// The folder with packs to propose at the start.
+    /// The folder with packs to propose at the start. A domain needs one node with it until it has policy keys.
+    #[schemars(example = &"/usr/share/bailiwick/policies")]
     pub policies_dir: Option<PathBuf>,
     /// The addresses to listen on.
     pub listen: RawListen,
-    /// The addresses that peers and routers must use, if they differ from `listen`.
+    /// The addresses that others dial, if they differ from `listen`. Host names are looked up at each dial.
     #[serde(default)]
     pub advertise: RawAdvertise,
-    /// The peers to contact first.
+    /// The peers to contact first. Without `cluster.founding_permit`, a new cluster begins once all have answered.
     #[serde(default)]
     pub seeds: Vec<RawSeed>,
-    /// The number of users groups in the domain. It is fixed once the domain exists.
+    /// The number of Raft groups that share the domain's users, 1 to 256. More spread the leaders' work.
+    /// It is fixed once the domain exists.
+    #[schemars(extend("default" = USERS_GROUPS_DEFAULT))]
     pub users_groups: Option<u16>,
-    /// The public URL of the domain's routers.
+    /// The public URL of the domain's routers. Other domains send its users there.
+    #[schemars(example = &"https://eu.example.org")]
     pub edge: Option<String>,
-    /// The settings that decide which tokens are accepted.
+    /// The tokens that count. Give all nodes and routers the same table, since each checks tokens itself.
     pub tokens: RawTokens,
-    /// The size of the state's page cache, in bytes.
+    /// The page cache of the applied state, in bytes. The system caches the files too, so a small one suffices.
+    #[schemars(extend("default" = StoreOptions::default().cache_bytes))]
     pub state_cache_bytes: Option<u64>,
-    /// The number of log entries after which a group makes a snapshot and purges its log.
+    /// The log entries between two snapshots of a group, at least 10. Fewer shorten a start and cost more writes.
+    #[schemars(extend("default" = SNAPSHOT_EVERY_DEFAULT))]
     pub snapshot_every: Option<u64>,
-    /// The size in bytes at which the log begins a new segment.
+    /// The size at which the log begins a new file, at least 64 KiB. The log frees room a whole file at a time.
+    #[schemars(extend("default" = LOG_SEGMENT_BYTES_DEFAULT))]
     pub log_segment_bytes: Option<u64>,
-    /// The settings for learning.
+    /// How the cluster begins, replaces voters, renews certificates and upgrades.
+    #[serde(default)]
+    pub cluster: RawCluster,
+    /// Vault's transit engine, to wrap epoch keys. Without it they stand in `keys_dir` as they are.
+    pub vault: Option<VaultTransit>,
+    /// Training. Any node may act for its domain, so set the same values on all.
     #[serde(default)]
     pub learning: RawLearning,
-    /// The objectives for slates besides relevance.
+    /// The objectives for slates besides relevance. The four weights together are at most 1.
     #[serde(default)]
     pub ranking: RawRanking,
 }
 
 /// The addresses to listen on, as text.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawListen {
-    /// The UDP address for peers.
+    /// The UDP address for the nodes of all domains. It asks for a certificate.
+    #[schemars(example = &"10.0.1.11:7000")]
     pub peers: String,
-    /// The TCP address for routers.
+    /// The TCP address for routers, operators and joining machines. It asks for a certificate.
+    #[schemars(example = &"10.0.1.11:7100")]
     pub edge: String,
-    /// The TCP address for operators.
+    /// The TCP address for `/livez`, `/readyz` and `/metrics`. It asks for nothing, and tells of no user.
+    #[schemars(example = &"127.0.0.1:7200")]
     pub admin: String,
 }
 
 /// The addresses that others must use, as text.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawAdvertise {
-    /// The address for peers.
+    /// The address of `listen.peers` for other nodes. Set it behind NAT, or if the machine's address may change.
+    #[schemars(example = &"eu-west-1.example.org:7000")]
     pub peers: Option<String>,
-    /// The address for routers.
+    /// The address of `listen.edge` for routers and operators.
+    #[schemars(example = &"eu-west-1.example.org:7100")]
     pub edge: Option<String>,
 }
 
 /// A peer to contact first.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawSeed {
-    /// The peer's name.
+    /// The name in the peer's certificate. Names may repeat in different domains.
+    #[schemars(example = &"eu-west-2")]
     pub name: String,
     /// The address where the peer listens for other nodes.
+    #[schemars(example = &"eu-west-2.example.org:7000")]
     pub peers: String,
 }
 
@@ -125,9 +154,9 @@ pub struct NodeConfig {
     /// The TCP address for operators.
     pub listen_admin: SocketAddr,
     /// The address that peers must use, if it differs from the bound one.
-    pub advertise_peers: Option<SocketAddr>,
+    pub advertise_peers: Option<HostAddress>,
     /// The address that routers must use, if it differs from the bound one.
-    pub advertise_edge: Option<SocketAddr>,
+    pub advertise_edge: Option<HostAddress>,
     /// The peers to contact first.
     pub seeds: Vec<SeedPeer>,
     /// The number of users groups in the domain.
@@ -148,6 +177,17 @@ pub struct NodeConfig {
     pub learning: LearningSettings,
     /// The objectives for slates besides relevance.
     pub ranking: RankingConfig,
+    /// The settings of the cluster's life.
+    pub cluster: ClusterSettings,
+}
+
+impl NodeConfig {
+    /// Returns the files of the domain's keys.
+    #[must_use]
+    pub fn key_folder(&self) -> KeyFolder {
+        let vault = self.cluster.vault.clone();
+        KeyFolder { dir: self.keys_dir.clone(), cluster_key: self.cluster_key.clone(), vault }
+    }
 }
 
 /// All errors of a configuration.
@@ -181,12 +221,16 @@ impl ErrorCollector {
     }
 }
 
-fn parse_address(errors: &mut ErrorCollector, field: &str, text: &str) -> Option<SocketAddr> {
-    let parsed = text.parse::<SocketAddr>();
-    errors.ok_or_record(
-        field,
-        parsed.map_err(|_| format!("`{text}` is not an address with a port (127.0.0.1:7000)")),
-    )
+fn parse_address(errors: &mut ErrorCollector, field: &str, text: &str) -> Option<HostAddress> {
+    errors.ok_or_record(field, text.parse().map_err(|error| format!("`{text}`: {error}")))
+}
+
+fn parse_listen_address(
+    errors: &mut ErrorCollector,
+    field: &str,
+    text: &str,
+) -> Option<SocketAddr> {
+    errors.ok_or_record(field, resolve_listen_address(text))
 }
 
 fn parse_seeds(errors: &mut ErrorCollector, raw: Vec<RawSeed>) -> Vec<SeedPeer> {
@@ -217,9 +261,9 @@ impl TryFrom<RawConfig> for NodeConfig {
 
     fn try_from(raw: RawConfig) -> Result<Self, ConfigErrors> {
         let mut errors = ErrorCollector::default();
-        let listen_peers = parse_address(&mut errors, "listen.peers", &raw.listen.peers);
-        let listen_edge = parse_address(&mut errors, "listen.edge", &raw.listen.edge);
-        let listen_admin = parse_address(&mut errors, "listen.admin", &raw.listen.admin);
+        let listen_peers = parse_listen_address(&mut errors, "listen.peers", &raw.listen.peers);
+        let listen_edge = parse_listen_address(&mut errors, "listen.edge", &raw.listen.edge);
+        let listen_admin = parse_listen_address(&mut errors, "listen.admin", &raw.listen.admin);
         let mut parse_advertised = |field: &str, text: Option<String>| {
             text.and_then(|text| parse_address(&mut errors, field, &text))
         };
@@ -245,6 +289,7 @@ impl TryFrom<RawConfig> for NodeConfig {
         }
         let learning = learning::parse_learning(&mut errors, &raw.learning);
         let ranking = RankingConfig::from_raw(&mut errors, &raw.ranking);
+        let cluster = cluster::parse_cluster(&mut errors, raw.cluster, raw.vault);
         match (listen_peers, listen_edge, listen_admin, tokens, errors.0.is_empty()) {
             (
                 Some(listen_peers),
@@ -274,6 +319,7 @@ impl TryFrom<RawConfig> for NodeConfig {
                 log_segment_bytes,
                 learning,
                 ranking,
+                cluster,
             }),
             _ => Err(ConfigErrors(errors.0)),
         }

@@ -17,6 +17,7 @@ pub mod index_sync;
 pub mod learning;
 mod metrics;
 pub mod models;
+pub mod operations;
 pub(crate) mod policy;
 pub mod recommend;
 pub mod revision;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bailiwick_net::metrics::SampleType;
+use bailiwick_net::metrics::{SampleType, read_resident_bytes};
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
@@ -13,7 +13,9 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::authority::RefusalKind;
 use crate::cluster::RaftGroup;
+use crate::crypto::KeyRing as _;
 use crate::index_sync::GenerationEvent;
+use crate::service::ClusterService;
 use crate::start::NodeComponents;
 
 /// The metrics of one group. Position and digest are of one moment, so that those of two replicas at the same
@@ -24,12 +26,18 @@ struct GroupMetrics {
     applied: i64,
     digest: i64,
     leads: i64,
+    has_leader: i64,
+    lag: i64,
     declined_snapshots: u64,
 }
 
 impl GroupMetrics {
     fn from_group(group: &RaftGroup) -> Self {
-        let term = group.raft().metrics().borrow_watched().current_term;
+        let raft = group.raft().metrics().borrow_watched().clone();
+        let (term, last) = (raft.current_term, raft.last_log_index.unwrap_or_default());
+        let matched = raft.replication.iter().flatten().map(|(_, matched)| *matched);
+        let slowest =
+            matched.chain([raft.last_applied]).map(|id| id.map_or(0, |id| id.index)).min();
         let state = group.reader().applied_state();
         Self {
             group: group.id().to_string(),
@@ -37,13 +45,15 @@ impl GroupMetrics {
             applied: u64_to_i64(state.applied_index()),
             digest: u64_to_i64(state.hash.short_hash()),
             leads: i64::from(group.is_leader()),
+            has_leader: i64::from(group.has_live_leader()),
+            lag: u64_to_i64(last.saturating_sub(slowest.unwrap_or_default())),
             declined_snapshots: group.state_machine().declined_snapshots(),
         }
     }
 }
 
 /// Reads a node's metrics when an operator's system asks for them.
-pub(crate) struct NodeMetrics(Arc<NodeComponents>);
+pub(crate) struct NodeMetrics(Arc<NodeComponents>, Arc<ClusterService>);
 
 impl fmt::Debug for NodeMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -57,13 +67,15 @@ impl Collector for NodeMetrics {
         self.encode_catalogue(&mut encoder)?;
         self.encode_generations(&mut encoder)?;
         self.encode_authority(&mut encoder)?;
+        self.encode_machine(&mut encoder)?;
+        self.encode_ages(&mut encoder)?;
         self.encode_net(&mut encoder)
     }
 }
 
 impl NodeMetrics {
-    pub(crate) fn new(components: Arc<NodeComponents>) -> Self {
-        Self(components)
+    pub(crate) fn new(components: Arc<NodeComponents>, cluster: Arc<ClusterService>) -> Self {
+        Self(components, cluster)
     }
 
     fn encode_groups(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
@@ -82,12 +94,90 @@ impl NodeMetrics {
             row.digest
         })?;
         family("raft_leads", "1 where this node leads", &|row| row.leads)?;
+        family("raft_has_leader", "1 while the group's leader is heard", &|row| row.has_leader)?;
+        family(
+            "raft_lag_entries",
+            "Entries not applied here, or not at a leader's slowest member",
+            &|row| row.lag,
+        )?;
         let (name, help) =
             ("raft_snapshots_declined", "Snapshots not written, mostly for lack of room");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         rows.iter().try_for_each(|row| {
             let labels = [("group", row.group.as_str())];
             ConstCounter::new(row.declined_snapshots).encode(family.encode_family(&labels)?)
+        })
+    }
+
+    fn encode_machine(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (machine, disk) = (&self.0.machine, self.0.machine.measure_disk());
+        for (name, help, value) in [
+            ("ready", "1 while /readyz says so", Some(self.1.unready_reasons().is_empty().into())),
+            ("disk_free_bytes", "Free room on the data disk", disk.map(|disk| disk.free_bytes)),
+            ("disk_size_bytes", "The size of the data disk", disk.map(|disk| disk.size_bytes)),
+            ("resident_memory_bytes", "The memory of this process", read_resident_bytes()),
+            (
+                "key_epoch",
+                "The epoch that wraps new data keys",
+                Some(machine.key_ring.current_epoch().into()),
+            ),
+            (
+                "key_epoch_newest",
+                "The newest epoch with a key here",
+                Some(machine.key_ring.newest_epoch().into()),
+            ),
+        ] {
+            if let Some(value) = value {
+                ConstGauge::new(u64_to_i64(value)).encode(encoder.encode_descriptor(
+                    name,
+                    help,
+                    None,
+                    MetricType::Gauge,
+                )?)?;
+            }
+        }
+        let (name, help) = ("certificate_expiry_seconds", "The time until a certificate ends");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        machine.certificates.iter().flat_map(|own| own.expiries()).try_for_each(|end| {
+            ConstGauge::new(end.seconds_left)
+                .encode(family.encode_family(&[("certificate", end.certificate)])?)
+        })
+    }
+
+    fn encode_ages(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let consent_age =
+            self.0.groups.users_groups().filter_map(|group| group.recent_read_age()).max();
+        let skew_ms = self.0.peer_statuses.median_clock_skew_ms();
+        for (name, help, seconds) in [
+            (
+                "consent_age_seconds",
+                "The age of the last consent that was read",
+                consent_age.unwrap_or_default().as_secs_f64(),
+            ),
+            (
+                "clock_skew_seconds",
+                "How far this clock is ahead of its peers'",
+                -(skew_ms as f64) / 1000.0,
+            ),
+        ] {
+            ConstGauge::new(seconds).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Gauge,
+            )?)?;
+        }
+        let (name, help) =
+            ("raft_staleness_seconds", "The time since a quorum confirmed this replica");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        let mut ages = self
+            .0
+            .groups
+            .iter()
+            .filter_map(|group| Some((group.id().to_string(), group.staleness()?)));
+        ages.try_for_each(|(group, age)| {
+            ConstGauge::new(age.as_secs_f64())
+                .encode(family.encode_family(&[("group", group.as_str())])?)
         })
     }
 

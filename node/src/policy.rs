@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{ApplicableLaw, PackSet};
+use bailiwick_net::clock::steady_ticks;
 use jiff::civil::Date;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::{PeerStatuses, RaftGroup};
 use crate::control::ControlState;
@@ -60,6 +61,7 @@ impl PolicyResolver {
         clock: Clock,
     ) {
         let mut agreed_at = Instant::now();
+        let mut ticks = steady_ticks(COMPARISON_INTERVAL);
         loop {
             let (own, hellos) = (Arc::clone(&self.control.view().ledger), peers.latest_hellos());
             let since = clock().plus_ms(-HELLO_AGE_MS_MAX);
@@ -80,7 +82,7 @@ impl PolicyResolver {
             if let Some((peer, _)) = dispute.filter(|_| !was_disputed) {
                 tracing::error!(%peer, "a node of this domain has another ledger; STRICT holds");
             }
-            sleep(COMPARISON_INTERVAL).await;
+            ticks.tick().await;
         }
     }
 

@@ -4,6 +4,7 @@ import { forgetKey, openKey, signForm } from "./signing.js";
 
 const TYPING_PAUSE_MS = 250;
 const POLL_PAUSE_MS = 500;
+const CLUSTER_PAUSE_MS = 2000;
 const WATCH_MS_MAX = 3_600_000;
 
 const find = (selector) => document.querySelector(selector);
@@ -126,9 +127,26 @@ async function watchChange(at) {
   }
 }
 
+/** Keeps the cluster's page current. An unchanged part stays, so that it keeps its focus and its scrolling. */
+async function watchCluster(target) {
+  for (;;) {
+    await sleep(CLUSTER_PAUSE_MS);
+    if (document.hidden) continue;
+    const fresh = await callRouter(location.href).then((text) => parsePage(text).querySelector("#cluster"), () => null);
+    find("#notice").replaceChildren(fresh ? "" : "This page is out of date: the router does not answer, or your login has ended.");
+    if (!fresh || fresh.isEqualNode(target)) continue;
+    const { scrollLeft } = target.querySelector(".scroller");
+    const hadFocus = target.contains(document.activeElement);
+    target.replaceChildren(...fresh.childNodes);
+    target.querySelector(".scroller").scrollLeft = scrollLeft;
+    if (hadFocus) target.querySelector(".scroller").focus({ preventScroll: true });
+  }
+}
+
 find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
 find("#notice").onclick = () => find("#notice").replaceChildren();
 if (find("#source")) startEditor(find("#source"));
+if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);
 if (find("[data-changes-at]")) watchChange(find("[data-changes-at]").dataset.changesAt).catch(showNotice);

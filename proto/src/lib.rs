@@ -1,5 +1,6 @@
 //! The wire: messages of apps, routers, nodes and stores, and the list of what may cross a border.
 
+pub mod address;
 pub mod bytes_codec;
 pub mod call_version;
 pub mod caller;
@@ -21,7 +22,7 @@ pub mod v1 {
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
 }
 
-/// The cluster's topology for routers, and the caller of a forwarded request.
+/// The calls of routers, operators and joining machines at a node's TCP port.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod edge {
     tonic::include_proto!("bailiwick.edge.v1");

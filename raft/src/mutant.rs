@@ -46,11 +46,17 @@ pub enum Mutant {
     BelieveSnapshot,
     /// A change of the law is acknowledged before all nodes heed it.
     SettleEarly,
+    /// A drained node goes on leading.
+    LeadWhileDrained,
+    /// A removed node keeps its vote.
+    KeepRemoved,
+    /// A node wraps keys under a new epoch before the others have it.
+    EpochEarly,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 24] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -72,6 +78,9 @@ impl Mutant {
         Self::BelieveLeader,
         Self::BelieveSnapshot,
         Self::SettleEarly,
+        Self::LeadWhileDrained,
+        Self::KeepRemoved,
+        Self::EpochEarly,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -99,6 +108,9 @@ impl Mutant {
             Self::BelieveLeader => "believe-leader",
             Self::BelieveSnapshot => "believe-snapshot",
             Self::SettleEarly => "settle-early",
+            Self::LeadWhileDrained => "lead-while-drained",
+            Self::KeepRemoved => "keep-removed",
+            Self::EpochEarly => "epoch-early",
         }
     }
 }

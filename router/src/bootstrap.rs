@@ -1,27 +1,22 @@
 //! The start of a router: reads the keys that a checked configuration names, and binds the ports.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{ClusterName, DomainId};
-use bailiwick_net::grpc::ChannelFactory;
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::ProcessRole;
+use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::secret::FileError;
-use bailiwick_net::tls::{PeerVerifier, TlsError};
+use bailiwick_net::tls::TlsError;
 use bailiwick_net::token::{TokenSetupError, TokenVerifier};
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::TcpListener;
-use tonic::transport::Channel;
 
-use crate::config::{NodeAddress, RawTls, RouterConfig, RoutingConfig};
+use crate::certificates::{MutualTlsConnector, PublicCertificate, RouterCertificates};
+use crate::config::{RouterConfig, RoutingConfig};
 use crate::console::ConsoleConfig;
 use crate::topology::NodeConnector;
-
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A router can't start.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +87,8 @@ pub struct RouterResources {
     pub connector: Box<dyn NodeConnector>,
     /// TLS on the public port.
     pub tls: Option<Arc<rustls::ServerConfig>>,
+    /// The certificates that follow their files.
+    pub certificates: Option<RouterCertificates>,
     /// The public port.
     pub public: TcpListener,
     /// The admin port.
@@ -106,15 +103,16 @@ impl RouterResources {
     /// # Errors
     /// [`StartError`] for a file or a port that can't be used.
     pub async fn open(config: RouterConfig) -> Result<Self, StartError> {
-        let credentials = Arc::new(TlsCredentials::load(&config.identity)?);
-        let identity = credentials.identity().clone();
+        let process = Arc::new(ProcessCertificates::load(&config.identity, &config.trust)?);
+        let identity = process.credentials.identity().clone();
         if identity.role != ProcessRole::Router {
             return Err(StartError::Role { found: identity.role.as_str() });
         }
-        let verifier = PeerVerifier::new(&TrustBundle::load(&config.trust)?)?;
-        let connector = Box::new(MutualTlsConnector::new(verifier, credentials));
+        let connector = Box::new(MutualTlsConnector(Arc::clone(&process)));
         let tokens = Arc::new(TokenVerifier::open(config.tokens)?);
-        let tls = config.tls.as_ref().map(load_public_tls).transpose()?;
+        let public = config.tls.map(PublicCertificate::load).transpose()?;
+        let tls = public.as_ref().map(PublicCertificate::to_server_config).transpose()?;
+        let certificates = Some(RouterCertificates { process, public });
         let (public, admin) =
             (bind_listener(config.listen).await?, bind_listener(config.admin_listen).await?);
         Ok(Self {
@@ -123,6 +121,7 @@ impl RouterResources {
             tokens,
             connector,
             tls,
+            certificates,
             public,
             admin,
             console: config.console,
@@ -132,54 +131,4 @@ impl RouterResources {
 
 async fn bind_listener(address: SocketAddr) -> Result<TcpListener, StartError> {
     TcpListener::bind(address).await.map_err(|source| StartError::Bind { address, source })
-}
-
-/// Opens channels with mutual TLS. A node must prove its identity with its certificate.
-pub struct MutualTlsConnector {
-    channels: ChannelFactory,
-    cluster: ClusterName,
-}
-
-impl MutualTlsConnector {
-    /// Creates a connector for the router that `credentials` name.
-    #[must_use]
-    pub fn new(verifier: Arc<PeerVerifier>, credentials: Arc<TlsCredentials>) -> Self {
-        let cluster = credentials.identity().cluster.clone();
-        Self { channels: ChannelFactory::new(verifier, credentials, CONNECT_TIMEOUT), cluster }
-    }
-}
-
-impl NodeConnector for MutualTlsConnector {
-    fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
-        let expected = ProcessIdentity {
-            cluster: self.cluster.clone(),
-            domain: node.site.domain.clone(),
-            region: node.site.region.clone(),
-            role: ProcessRole::Node,
-            name: node.site.name.clone(),
-        };
-        let channel = self.channels.create_channel(node.address, ExpectedPeer::Exactly(expected));
-        channel.map_err(|error| error.to_string())
-    }
-}
-
-fn load_public_tls(files: &RawTls) -> Result<Arc<rustls::ServerConfig>, StartError> {
-    let refused = |path: &Path, reason: &dyn std::fmt::Display| StartError::PublicTls {
-        path: path.to_owned(),
-        reason: reason.to_string(),
-    };
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_file_iter(&files.certificate)
-        .map_err(|error| refused(&files.certificate, &error))?
-        .collect();
-    let chain = chain.map_err(|error| refused(&files.certificate, &error))?;
-    let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|e| refused(&files.key, &e))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let mut config = rustls::ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| refused(&files.certificate, &error))?
-        .with_no_client_auth()
-        .with_single_cert(chain, key)
-        .map_err(|error| refused(&files.certificate, &error))?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
 }

@@ -10,7 +10,9 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
+use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_net::token::{RawTokens, TokenSettings};
+use bailiwick_proto::address::HostAddress;
 
 use crate::console::ConsoleConfig;
 use crate::network::IpNetwork;
@@ -110,7 +112,7 @@ pub struct NodeAddress {
     /// The name, domain and region that the node's certificate must prove.
     pub site: NodeLocation,
     /// The address of the service.
-    pub address: SocketAddr,
+    pub address: HostAddress,
 }
 
 /// The concurrency limits and timeouts.
@@ -151,6 +153,12 @@ impl ConfigValidator {
     {
         text.parse()
             .map_err(|e: T::Err| self.0.push(make_config_fault(field, format!("`{text}`: {e}"))))
+            .ok()
+    }
+
+    fn parse_listen_address(&mut self, field: &str, text: &str) -> Option<SocketAddr> {
+        resolve_listen_address(text)
+            .map_err(|problem| self.0.push(make_config_fault(field, problem)))
             .ok()
     }
 
@@ -237,8 +245,8 @@ impl TryFrom<RawConfig> for RouterConfig {
     /// Checks every field, and that the files it names can be opened.
     fn try_from(raw: RawConfig) -> Result<Self, ConfigErrors> {
         let mut validator = ConfigValidator::default();
-        let listen = validator.parse_field("listen", &raw.listen);
-        let admin_listen = validator.parse_field("admin_listen", &raw.admin_listen);
+        let listen = validator.parse_listen_address("listen", &raw.listen);
+        let admin_listen = validator.parse_listen_address("admin_listen", &raw.admin_listen);
         let location = validator.parse_field("location", &raw.location);
         let tokens = validator.validate_tokens(&raw.tokens);
         validator.require("nodes", !raw.nodes.is_empty(), "name at least one node");

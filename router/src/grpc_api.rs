@@ -26,6 +26,8 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
+use tracing::Instrument as _;
+
 use crate::admitted_request::AdmittedRequest;
 use crate::endpoints::{BodyKind, Operation};
 use crate::fairness::mark_node_answer;
@@ -119,7 +121,8 @@ async fn admit_call(
             .into_http();
         }
     };
-    let mut response = next.run(HttpRequest::from_parts(parts, body)).await;
+    let mut response =
+        next.run(HttpRequest::from_parts(parts, body)).instrument(span.trace.clone()).await;
     drop(permit);
     let status = Status::from_header_map(response.headers());
     let failed = status.filter(|status| status.code() != tonic::Code::Ok);

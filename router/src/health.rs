@@ -3,6 +3,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 /// The number of consecutive failures that mark a node down.
 pub(crate) const FAILURES_MAX: u32 = 2;
 /// The weight of the newest latency in the average.
@@ -15,6 +17,9 @@ struct HealthState {
     failures: u32,
     in_flight: u32,
     latency_s: Option<f64>,
+    is_draining: bool,
+    answered_at: Option<Instant>,
+    requested_at: Option<Instant>,
 }
 
 /// The health of one node, as this router sees it.
@@ -31,6 +36,31 @@ impl NodeHealth {
         self.lock_state().failures < FAILURES_MAX
     }
 
+    /// Returns true if the node should get requests only after all others.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.lock_state().is_draining
+    }
+
+    pub(crate) fn set_draining(&self, is_draining: bool) {
+        self.lock_state().is_draining = is_draining;
+    }
+
+    /// Returns true if the node has answered within `time`, and has not failed since.
+    pub(crate) fn has_answered(&self, time: Duration) -> bool {
+        let state = self.lock_state();
+        state.failures == 0 && state.answered_at.is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Has the node probed at the next round.
+    pub(crate) fn doubt(&self) {
+        self.lock_state().answered_at = None;
+    }
+
+    /// Returns true if the node got a client's request within `time`.
+    pub(crate) fn was_requested(&self, time: Duration) -> bool {
+        self.lock_state().requested_at.is_some_and(|at| at.elapsed() < time)
+    }
+
     /// The exponentially weighted average latency, in seconds.
     pub(crate) fn latency_s(&self) -> f64 {
         self.lock_state().latency_s.unwrap_or(UNKNOWN_LATENCY_S)
@@ -44,7 +74,9 @@ impl NodeHealth {
 
     /// Counts a request as in flight until its guard is dropped.
     pub(crate) fn track_request(&self) -> InFlightGuard<'_> {
-        self.lock_state().in_flight += 1;
+        let mut state = self.lock_state();
+        state.in_flight += 1;
+        state.requested_at = Some(Instant::now());
         InFlightGuard(self)
     }
 
@@ -54,7 +86,7 @@ impl NodeHealth {
         let newest = after.as_secs_f64();
         let smoothed =
             state.latency_s.map_or(newest, |old| old + LATENCY_SMOOTHING * (newest - old));
-        state.latency_s = Some(smoothed);
+        (state.latency_s, state.answered_at) = (Some(smoothed), Some(Instant::now()));
         std::mem::take(&mut state.failures) >= FAILURES_MAX
     }
 

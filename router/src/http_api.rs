@@ -20,6 +20,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use tracing::Instrument as _;
+
 use crate::admitted_request::AdmittedRequest;
 use crate::endpoints::{BodyKind, Operation};
 use crate::fairness::mark_node_answer;
@@ -88,7 +90,9 @@ async fn handle_request(
             return build_rejection(operation, failure, has_token).into_response();
         }
     };
-    let answer = dispatch_operation(&state, &admitted, &mut parts, body).await;
+    let answer = dispatch_operation(&state, &admitted, &mut parts, body)
+        .instrument(span.trace.clone())
+        .await;
     let failure_kind = answer.as_ref().err().map(HttpFailure::kind);
     let mut response = match answer {
         Ok(response) => {

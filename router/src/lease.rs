@@ -16,6 +16,10 @@ const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 const PACK_SCHEMA: u32 = 2;
 pub(crate) const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
+/// A healthy node of another domain is probed after this silence.
+const FOREIGN_SILENCE_MAX: Duration = Duration::from_millis(1200);
+/// A router without requests for this long probes healthy nodes only this often.
+const IDLE_TIME: Duration = Duration::from_secs(6);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
 const FOREIGN_PROBES: usize = 3;
 
@@ -49,6 +53,9 @@ pub(crate) async fn renew_lease(state: &RouterState) {
         };
         let fetch = node.client.get_topology(request, LEASE_TIMEOUT);
         let answer = tokio::time::timeout(LEASE_TIMEOUT, fetch).await;
+        if !matches!(answer, Ok(Ok(_))) {
+            node.health.doubt();
+        }
         match answer {
             Ok(Ok(topology)) => {
                 if state.cluster_view.apply_topology(topology, node.domain(), asked) {
@@ -85,7 +92,16 @@ async fn run_probes(state: &RouterState) {
     for round in 0.. {
         ticks.tick().await;
         let view = state.cluster_view.current();
-        let nodes = choose_probe_targets(&view, state, round);
+        let is_idle = !view.nodes.iter().any(|node| node.health.was_requested(IDLE_TIME));
+        let mut nodes = choose_probe_targets(&view, state, round);
+        // Any answer proves as much as a probe.
+        nodes.retain(|node| {
+            !node.health.has_answered(match (is_idle, *node.domain() == state.local_domain) {
+                (true, _) => IDLE_TIME,
+                (false, true) => PROBE_INTERVAL / 2,
+                (false, false) => FOREIGN_SILENCE_MAX,
+            })
+        });
         join_staggered(
             PROBE_INTERVAL / 2,
             nodes.iter().map(|node| state.probe_node(node)).collect(),

@@ -20,6 +20,7 @@ use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 mod admission;
 mod admitted_request;
 mod bootstrap;
+mod certificates;
 mod client_address;
 pub mod config;
 mod console;
@@ -49,7 +50,8 @@ mod unread_answers;
 mod upload;
 mod upstream;
 
-pub use bootstrap::{MutualTlsConnector, RouterResources, StartError};
+pub use bootstrap::{RouterResources, StartError};
+pub use certificates::RouterCertificates;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use console::{ConsoleConfig, RawConsole};
 pub use embedded::{EmbeddedRouter, RouterParts};
@@ -101,6 +103,7 @@ impl Router {
             tokens,
             connector,
             tls,
+            certificates,
             public,
             admin,
             console,
@@ -155,6 +158,9 @@ impl Router {
         let admin =
             serve::serve_port(admin, PortRoutes { http, grpc: None }, admin_config, &tasks)?;
         lease::start_background_tasks(&state, &tasks);
+        if let Some(certificates) = certificates {
+            certificates.start_tasks(Arc::clone(&state), &tasks);
+        }
         let public = serve::serve_port(public, public_routes, public_config, &tasks)?;
         Ok(Self { state, public, admin, tasks })
     }

@@ -28,6 +28,12 @@ pub(crate) struct VariantLabels {
     pub(crate) variant: String,
 }
 
+/// The label of a certificate: `own`, `issuer`, `root` or `public`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct CertificateLabels {
+    pub(crate) certificate: &'static str,
+}
+
 /// The labels of a call to a node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct CallLabels {
@@ -61,6 +67,8 @@ pub(crate) struct RouterMetrics {
     pub(crate) in_flight: Gauge,
     pub(crate) lease_seconds: Gauge,
     pub(crate) nodes_up: Gauge,
+    pub(crate) certificate_expiry: Family<CertificateLabels, Gauge>,
+    pub(crate) resident_bytes: Gauge,
     pub(crate) registry: Registry,
 }
 
@@ -84,6 +92,8 @@ impl RouterMetrics {
             in_flight: Gauge::default(),
             lease_seconds: Gauge::default(),
             nodes_up: Gauge::default(),
+            certificate_expiry: Family::default(),
+            resident_bytes: Gauge::default(),
             registry: Registry::with_prefix("bailiwick_router"),
         };
         metrics.register();
@@ -108,5 +118,12 @@ impl RouterMetrics {
         let help = "What is left of the lease on the packs, in seconds";
         to.register("lease_seconds", help, self.lease_seconds.clone());
         to.register("nodes_up", "Nodes that answer", self.nodes_up.clone());
+        let help = "The time until a certificate ends";
+        to.register("certificate_expiry_seconds", help, self.certificate_expiry.clone());
+        to.register(
+            "resident_memory_bytes",
+            "The memory of this process",
+            self.resident_bytes.clone(),
+        );
     }
 }

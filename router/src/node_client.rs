@@ -110,6 +110,7 @@ impl NodeClient {
         let path = PathAndQuery::try_from(path).map_err(|e| Status::internal(e.to_string()))?;
         let mut request = request.map(stream::iter);
         request.set_timeout(timeout);
+        bailiwick_net::trace::write_parent(request.metadata_mut());
         let mut grpc = self.grpc.clone();
         let closed = |error| Status::from_error(Box::new(ConnectError(Box::new(error))));
         grpc.ready().await.map_err(closed)?;

@@ -1,10 +1,13 @@
-//! The log lines and metrics of a request: id, operation, outcome and duration. They never contain the user, the
+//! The log lines, metrics and trace of a request: id, operation, outcome and duration. They never contain the user, the
 //! location or the content.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_net::trace::TRACE_TARGET;
+use tracing::Span;
+use tracing::field::Empty;
 
 use crate::admitted_request::AdmittedRequest;
 use crate::endpoints::Operation;
@@ -17,13 +20,16 @@ pub(crate) struct RequestGuard {
     operation: &'static str,
     began: Instant,
     outcome: &'static str,
+    /// The root of the request's trace. A client's own trace is not continued, since its id could name the user.
+    pub(crate) trace: Span,
 }
 
 impl RequestGuard {
     pub(crate) fn begin(router: &Arc<RouterState>, operation: Operation) -> Self {
         router.metrics.in_flight.inc();
         let (state, operation) = (Arc::clone(router), operation.name());
-        Self { state, operation, began: Instant::now(), outcome: "given_up" }
+        let trace = tracing::trace_span!(target: TRACE_TARGET, parent: None, "request", otel.kind = "server", operation, outcome = Empty);
+        Self { state, operation, began: Instant::now(), outcome: "given_up", trace }
     }
 
     pub(crate) fn finish_answered(mut self, admitted: &AdmittedRequest) {
@@ -43,6 +49,7 @@ impl RequestGuard {
 impl Drop for RequestGuard {
     fn drop(&mut self) {
         let (operation, outcome) = (self.operation, self.outcome);
+        self.trace.record("outcome", outcome);
         let metrics = &self.state.metrics;
         metrics.in_flight.dec();
         metrics.requests.get_or_create(&RequestLabels { operation, outcome }).inc();

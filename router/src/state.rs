@@ -266,6 +266,8 @@ impl RouterState {
         self.metrics.lease_seconds.set(i64::try_from(left).unwrap_or(i64::MAX));
         let up = view.nodes.iter().filter(|node| node.health.is_up()).count();
         self.metrics.nodes_up.set(i64::try_from(up).unwrap_or(i64::MAX));
+        let resident = bailiwick_net::metrics::read_resident_bytes().unwrap_or_default();
+        self.metrics.resident_bytes.set(i64::try_from(resident).unwrap_or(i64::MAX));
         let mut text = String::new();
         match prometheus_client::encoding::text::encode(&mut text, &self.metrics.registry) {
             Ok(()) => text,

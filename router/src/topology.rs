@@ -28,6 +28,9 @@ pub trait NodeConnector: Send + Sync + 'static {
     /// # Errors
     /// The reason why the channel can't be opened.
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String>;
+
+    /// Takes the revocations and the domains that a node of the domain `from` has told.
+    fn learn_trust(&self, _topology: &edge::Topology, _from: &DomainId) {}
 }
 
 /// A node with its client and health.
@@ -187,6 +190,7 @@ impl ClusterViewCell {
         domain: &DomainId,
         asked: Instant,
     ) -> bool {
+        self.connector.learn_trust(&topology, domain);
         // A node that has just started may not know the current packs, so it grants no lease. The router then
         // keeps its view until the current lease runs out.
         if topology.lease_ms == 0 {
@@ -209,6 +213,14 @@ impl ClusterViewCell {
         };
         if is_authority {
             view.edge_urls = self.merge_edge_urls(topology.edges);
+            for node in &view.nodes {
+                let site = &node.endpoint.site;
+                let told = topology.nodes.iter().find(|told| {
+                    told.name == site.name.as_str() && told.domain == site.domain.as_str()
+                });
+                // A seed that the cluster does not know may have been removed.
+                node.health.set_draining(told.is_none_or(|told| told.draining));
+            }
         }
         if old.known_version(domain) != Some(topology.version) {
             let (loaded_packs, packs) = read_packs(topology.packs);

@@ -197,11 +197,9 @@ fn plan_attempts(
 }
 
 fn pick_nodes(view: &ClusterView, target: &RouteTarget, wanted: usize) -> Vec<Arc<UpstreamNode>> {
-    let mut living: Vec<&Arc<UpstreamNode>> = view
-        .nodes
-        .iter()
-        .filter(|node| *node.domain() == target.domain && node.health.is_up())
-        .collect();
+    let up =
+        view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
+    let (draining, mut living): (Vec<_>, Vec<_>) = up.partition(|node| node.health.is_draining());
     let mut picked = Vec::with_capacity(wanted);
     while picked.len() < wanted && !living.is_empty() {
         let mut rng = rand::rng();
@@ -211,6 +209,7 @@ fn pick_nodes(view: &ClusterView, target: &RouteTarget, wanted: usize) -> Vec<Ar
         let best = if cost(one) <= cost(other) { one } else { other };
         picked.push(Arc::clone(living.swap_remove(best)));
     }
+    picked.extend(draining.into_iter().take(wanted - picked.len()).cloned());
     picked
 }
 

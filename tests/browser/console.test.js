@@ -1,6 +1,9 @@
 // Three people change the law by clicks, against a real cluster.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 
 import { request } from "playwright-core";
@@ -169,6 +172,19 @@ test("a key stays in its browser, and can be added and revoked", async () => {
   await sign(ada, "Sign the key");
   await press(ada.getByRole("row", { name: /^zoe/ }), "Revoke");
   await see(ada, ".state", "revoked");
+});
+
+test("the cluster's page shows where the groups are, and follows a drain without a reload", async () => {
+  await follow(ada, "Cluster");
+  await see(ada, ".alert", "No group of users has a member outside its domain");
+  const roles = await ada.getByRole("row", { name: /^users-eu-0/ }).locator(".state").allTextContents();
+  assert.deepEqual(roles.sort(), ["leader", "voter", "voter"]);
+  const state = join(folder, ".bailiwick");
+  const [, node] = readFileSync(join(state, "nodes/eu-west-1/node.toml"), "utf8").match(/^edge = "([\d.:]+)"/m);
+  const access = ["--dir", join(state, "pki"), "--domain", "eu", "--node", node];
+  execFileSync(process.env.BAILIWICK, ["cluster", "drain", "eu-west-2", ...access]);
+  await see(ada, ".machines li", /eu-west-2 drained/);
+  await audit(ada, "cluster");
 });
 
 test("the shop leads to the console, people switch and leave, and a link works once", async () => {

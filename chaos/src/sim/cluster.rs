@@ -167,7 +167,10 @@ impl SimEnvironment {
         let seeds = (0..).zip(NODES).filter(|(_, (other, _, _))| *other != named);
         let seeds: Result<Vec<SeedPeer>, SimError> = seeds
             .map(|(at, (other, _, _))| {
-                Ok(SeedPeer { name: parse_node_name(other)?, peer_address: peer_address(at) })
+                Ok(SeedPeer {
+                    name: parse_node_name(other)?,
+                    peer_address: peer_address(at).into(),
+                })
             })
             .collect();
         let config = NodeConfig {
@@ -192,6 +195,10 @@ impl SimEnvironment {
             log_segment_bytes: SEGMENT_BYTES,
             learning: LearningSettings::default(),
             ranking: RankingConfig::default(),
+            cluster: bailiwick_node::config::ClusterSettings {
+                finalize_upgrades: true,
+                ..Default::default()
+            },
         };
         let bundle = Arc::clone(&self.bundle);
         Ok(SimNodeSetup {
@@ -326,7 +333,7 @@ fn open_routers(
         let identity = &node.setup().identity;
         let (name, domain) = (identity.name.clone(), identity.domain.clone());
         let site = NodeLocation { name, domain, region: identity.region.clone() };
-        NodeAddress { site, address: node.setup().edge_address }
+        NodeAddress { site, address: node.setup().edge_address.into() }
     };
     let mut routers = BTreeMap::new();
     for (router, domain, location) in ROUTERS {

@@ -4,6 +4,7 @@ mod damage;
 mod forgeries;
 mod missed_members;
 mod network;
+mod operations;
 mod rogue;
 
 use std::sync::Arc;
@@ -161,6 +162,10 @@ impl FaultInjector {
             FaultKind::Upgrade => self.upgrade_node(cluster).await,
             FaultKind::RogueNode => self.go_rogue(cluster).await,
             FaultKind::MissedMembers => self.miss_members(cluster).await,
+            FaultKind::Drain => self.drain_node(cluster).await,
+            FaultKind::BurnNode => self.burn_node(cluster).await,
+            FaultKind::BurnQuorum => self.burn_quorum(cluster).await,
+            FaultKind::NewEpoch => self.add_epoch(cluster).await,
         }
     }
 

@@ -272,9 +272,13 @@ impl SimNode {
             config: &setup.config,
             identity: setup.identity.clone(),
             bundle: &setup.bundle,
+            certificates: None,
             verifier,
             transport: Arc::new(transport),
-            addresses: AdvertisedAddresses { peers: setup.peer_address, edge: setup.edge_address },
+            addresses: AdvertisedAddresses {
+                peers: setup.peer_address.into(),
+                edge: setup.edge_address.into(),
+            },
             environment: self.build_environment(),
         };
         let core =

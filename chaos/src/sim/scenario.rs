@@ -54,6 +54,14 @@ pub enum FaultKind {
     RogueNode,
     /// A follower is cut off while a new member joins and becomes the leader.
     MissedMembers,
+    /// An operator drains a leader for a while.
+    Drain,
+    /// A node burns, is removed, and another takes its place.
+    BurnNode,
+    /// Two of three nodes burn, and an operator recovers their groups.
+    BurnQuorum,
+    /// The nodes of a domain get a new epoch key, one long before the others.
+    NewEpoch,
 }
 
 /// The scenarios, by the faults that they draw.
@@ -79,13 +87,15 @@ pub enum Scenario {
     Authority,
     /// Staff change the law during cut links, restarts and wrong clocks.
     Law,
+    /// Operators drain, replace and recover nodes, and add key epochs.
+    Operations,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Calm,
         Self::Power,
         Self::Partitions,
@@ -97,6 +107,7 @@ impl Scenario {
         Self::Authority,
         Self::Law,
         Self::Everything,
+        Self::Operations,
     ];
 
     /// Returns the scenario's name.
@@ -113,6 +124,7 @@ impl Scenario {
             Self::Upgrade => "upgrade",
             Self::Authority => "authority",
             Self::Law => "law",
+            Self::Operations => "operations",
             Self::Everything => "everything",
         }
     }
@@ -152,6 +164,7 @@ impl Scenario {
             Self::Upgrade => &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate],
             Self::Authority => &[K::RogueNode, K::MissedMembers],
             Self::Law => &[K::DomainCut, K::Deaf, K::SomeWays, K::PowerCut, K::Restart, K::Clock],
+            Self::Operations => &[K::Drain, K::BurnNode, K::BurnQuorum, K::NewEpoch, K::PowerCut],
             Self::Everything => &[
                 K::PowerCut,
                 K::PowerCutAtCall,
@@ -182,7 +195,7 @@ impl Scenario {
     pub fn draw_fault_count(self, dice: &mut ChaCha8Rng) -> u64 {
         match self {
             Self::Upgrade => dice.random_range(5..9),
-            Self::Authority => 2,
+            Self::Authority | Self::Operations => 2,
             _ => dice.random_range(2..5),
         }
     }

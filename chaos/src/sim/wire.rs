@@ -179,7 +179,8 @@ pub struct SimNodeConnector {
 
 impl NodeConnector for SimNodeConnector {
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
-        let (links, router, address) = (self.wires.clone(), self.router.clone(), node.address);
+        let address = node.address.as_ip().ok_or("the simulation has no host names")?;
+        let (links, router) = (self.wires.clone(), self.router.clone());
         let connector = tower::service_fn(move |_| {
             let connecting = links.clone().connect(router.clone(), address);
             async move { connecting.await.map(TokioIo::new) }

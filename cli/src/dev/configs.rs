@@ -59,7 +59,8 @@ pub(super) fn format_node_config(
         "data_dir = {data}\nkeys_dir = {keys}\ncluster_key = {cluster}\n\
          credentials_dir = {identity}\ntrust_dir = {trust}\npolicies_dir = {policies}\n\
          users_groups = {USERS_GROUPS}\nstate_cache_bytes = {STATE_CACHE_BYTES}\nedge = {edge:?}\n\n\
-         [listen]\npeers = \"{peers}\"\nedge = \"{listen}\"\nadmin = \"{admin}\"\n\n{tokens}\n{seeds}",
+         [listen]\npeers = \"{peers}\"\nedge = \"{listen}\"\nadmin = \"{admin}\"\n\n\
+         [cluster]\nfinalize_upgrades = true\n\n{tokens}\n{seeds}",
         data = quote_path(&node.dir.join("data")),
         keys = quote_path(&layout.domain_keys_dir(&node.domain)),
         cluster = quote_path(&layout.cluster_key_file()),

@@ -11,7 +11,7 @@ mod error;
 mod layout;
 mod load;
 mod netns;
-mod packs;
+pub(crate) mod packs;
 mod plan;
 mod ports;
 mod runtime;

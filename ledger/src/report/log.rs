@@ -29,7 +29,9 @@ impl Ledger {
         let (at, domain) = (format_time(origin.at), origin.domain.to_string());
         let mut report = v1::LawLogEntry { position, at, domain, ..v1::LawLogEntry::default() };
         report.summary = match content? {
-            Content::Join(_) | Content::Settings(_) | Content::Node(_) => return None,
+            Content::Join(_) | Content::Settings(_) | Content::Node(_) | Content::Machine(_) => {
+                return None;
+            }
             Content::PackFile(pack) => {
                 let file = parse_pack(&pack.source).ok()?;
                 format!("took {} version {} from policies_dir", file.pack(), file.version())

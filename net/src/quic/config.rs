@@ -8,7 +8,7 @@ use crate::mesh::MeshConfig;
 /// The settings of the QUIC transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuicConfig {
-    /// A peer that is silent for this long counts as gone. Keep-alive packets are sent after a third of this time.
+    /// A peer that is silent for this long counts as gone. Keep-alive packets are sent after half of this time.
     pub idle_timeout: Duration,
     /// The size of the socket's buffer in each direction. With the system's default, busy links lose packets.
     pub udp_buffer_bytes: usize,
@@ -30,7 +30,7 @@ pub struct QuicConfig {
 impl Default for QuicConfig {
     fn default() -> Self {
         Self {
-            idle_timeout: Duration::from_secs(3),
+            idle_timeout: Duration::from_secs(4),
             udp_buffer_bytes: 4 << 20,
             streams_max: 1024,
             stream_window_bytes: 2 << 20,

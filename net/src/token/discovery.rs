@@ -140,7 +140,10 @@ pub(super) fn build_client() -> Result<Client, String> {
 }
 
 /// Parses an address whose answers nobody on the way can change.
-pub(super) fn parse_safe_url(text: &str) -> Result<Url, String> {
+///
+/// # Errors
+/// What the address must be.
+pub fn parse_safe_url(text: &str) -> Result<Url, String> {
     let is_safe = |url: &Url| {
         let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
         url.scheme() == "https" || url.scheme() == "http" && is_local

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use bailiwick_core::ids::{Issuer, Jurisdiction};
 use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
 use bailiwick_core::policy::Service;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::TokenScope;
@@ -22,24 +23,50 @@ const END_LEEWAY_S: u64 = 5;
 const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
 
 /// The section as it is written. `docs/login.md` explains its keys.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawTokens {
+    /// The address of the OpenID provider, and the value of `iss`. Its keys are fetched and follow its rotation.
+    #[schemars(example = &"https://login.example.org", extend("usual" = true))]
     issuer: Option<String>,
+    /// Several values of `iss` that share the other settings. `jwks` is then theirs.
+    #[schemars(example = ["https://login.example.org"])]
     issuers: Vec<String>,
+    /// A file with the public keys, for an issuer without discovery. It is read again when it changes.
+    #[schemars(example = &"/etc/bailiwick/jwks.json")]
     jwks: Option<PathBuf>,
+    /// The value that `aud` must name. So tokens for other services don't count here.
+    #[schemars(extend("default" = AUDIENCE_DEFAULT))]
     audience: Option<String>,
+    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, any app counts as `general`.
+    #[schemars(example = BTreeMap::from([("shop", "general"), ("forum", "social")]))]
     clients: Option<BTreeMap<String, String>>,
+    /// The places whose users the issuer may speak for. Without it, all.
+    #[schemars(example = ["EU"])]
     homes: Option<Vec<String>>,
+    /// The scopes that the issuer may grant. Without it, all; so set it if apps can ask for any scope.
+    #[schemars(example = ["recommend", "events", "person"])]
     scopes: Option<Vec<String>>,
+    /// The home for a token without one. Without it, such a token is refused.
+    #[schemars(example = &"DE")]
     default_home: Option<String>,
+    /// The scopes for a token that names none of Bailiwick's.
+    #[schemars(example = ["recommend", "events", "person"])]
     default_scopes: Vec<String>,
+    /// The issuer's own names of claims. Dots lead into objects.
+    #[schemars(example = BTreeMap::from([("home", "address.country")]))]
     claims: BTreeMap<String, String>,
+    /// The seconds by which the issuer's clock may differ. Without it, 60 before a token's start and 5 after its end.
+    #[schemars(example = 60)]
     leeway_s: Option<u64>,
+    /// The longest lifetime of a token, which bounds the use of a stolen one. Without it, a day; with `jwks`, an hour.
+    #[schemars(example = 3600)]
     lifetime_s_max: Option<u64>,
-    /// Further issuers. Each has the keys above, and inherits none.
+    /// Further issuers. Each has the keys of this table, and inherits none.
+    #[schemars(with = "Vec<BTreeMap<String, String>>", example = [BTreeMap::from([("issuer", "https://staff.example.org")])])]
     providers: Vec<RawTokens>,
     /// The kind of service of requests without a token. Only nodes read it.
+    #[schemars(extend("default" = "general"))]
     pub anonymous_service: Option<String>,
 }
 
@@ -47,6 +74,18 @@ pub struct RawTokens {
 #[derive(Debug, Clone, Default)]
 pub struct TokenSettings {
     pub(super) issuers: BTreeMap<Issuer, IssuerRules>,
+}
+
+impl TokenSettings {
+    /// Returns a text that is equal for equal rules, wherever their key files stand.
+    #[must_use]
+    pub fn describe_rules(&self) -> String {
+        let rules = self
+            .issuers
+            .iter()
+            .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
+        format!("{:?}", Vec::from_iter(rules))
+    }
 }
 
 /// The rules for the tokens of one issuer.

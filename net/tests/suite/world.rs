@@ -140,7 +140,7 @@ impl Member {
         addr: SocketAddr,
         expected_peer: ExpectedPeer,
     ) -> String {
-        let entry = bailiwick_net::peer_directory::PeerEntry { addr, expected_peer };
+        let entry = bailiwick_net::peer_directory::PeerEntry { addr: addr.into(), expected_peer };
         self.mesh.peer_directory().set(name(peer), entry);
         match self.mesh.get_or_dial(&name(peer)).await {
             Ok(link) => panic!("reached {}", link.peer().identity()),

@@ -1,13 +1,11 @@
 //! The gate through which every message of a peer passes on its way to Raft.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_ledger::{ProvenBytes, read_joining_key};
-use bailiwick_net::TrustBundle;
+use bailiwick_net::SharedTrust;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
@@ -26,38 +24,53 @@ use super::proofs::KEY_ROW_PREFIX;
 use super::sender::{KnownMember, check_sender};
 use super::{RefusalCounters, RefusalKind};
 use crate::catalog::{check_catalog_proposal, decode_catalog_command};
-use crate::cluster::{RaftGroup, RaftGroups};
+use crate::cluster::{HEALTHY_AGE_MAX, RaftGroup, RaftGroups};
 use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
 use crate::environment::Clock;
-
-/// A replica that a leader confirmed within this time counts as current. Replicas ask once a second.
-const CURRENT_AGE_MAX: Duration = Duration::from_millis(1500);
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
 
 /// Checks the messages of peers, and counts those that it refuses.
 pub struct MessageGate {
-    trusted_keys: BTreeMap<String, [u8; 32]>,
+    trust: SharedTrust,
     control: Arc<ControlState>,
     refusals: Arc<RefusalCounters>,
     clock: Clock,
 }
 
 fn is_current(group: &RaftGroup) -> bool {
-    group.staleness().is_some_and(|age| age <= CURRENT_AGE_MAX)
+    group.staleness().is_some_and(|age| age <= HEALTHY_AGE_MAX)
 }
 
 impl MessageGate {
-    /// Creates a gate that knows the domains of `bundle`.
+    /// Creates a gate that knows the domains of `trust`.
     #[must_use]
     pub fn new(
-        bundle: &TrustBundle,
+        trust: SharedTrust,
         control: Arc<ControlState>,
         refusals: Arc<RefusalCounters>,
         clock: Clock,
     ) -> Self {
-        let keys = bundle.domains.iter().map(|(name, trust)| (name.to_string(), trust.receipt_key));
-        Self { trusted_keys: keys.collect(), control, refusals, clock }
+        Self { trust, control, refusals, clock }
+    }
+
+    /// Refuses a peer whose data are those of another cluster with the same certificates. 0 is no cluster yet.
+    pub(crate) fn check_cluster(
+        &self,
+        group: &GroupId,
+        from: &NodeId,
+        cluster_id: u64,
+    ) -> Result<(), Failure> {
+        let own = self.control.view().cluster_id;
+        if own == 0 || cluster_id == 0 || own == cluster_id {
+            return Ok(());
+        }
+        Err(self.refusals.record(
+            RefusalKind::Sender,
+            group,
+            from,
+            &"its data are another cluster's",
+        ))
     }
 
     /// Checks the term of a request or an answer.
@@ -183,7 +196,11 @@ impl MessageGate {
     }
 
     fn check_key(&self, domain: &str, key: &[u8]) -> Result<(), CommandFault> {
-        let is_trusted = self.trusted_keys.get(domain).is_some_and(|trusted| trusted == key);
+        let bundle = self.trust.current();
+        let is_trusted = bundle
+            .domains
+            .iter()
+            .any(|(name, trust)| name.as_str() == domain && trust.receipt_key == key);
         is_trusted
             .then_some(())
             .ok_or_else(|| CommandFault::FalseKey(domain.chars().take(64).collect()))

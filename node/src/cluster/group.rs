@@ -1,33 +1,35 @@
-//! One Raft group, as the rest of the node uses it: propose commands, and read state that is new enough.
+//! One Raft group, as the rest of the node uses it: its leader, and the commands that it takes.
 //!
 //! The leader adds its time to a command by appending the field `at_ms` again. In protobuf, the last of two values of
 //! a scalar field counts. So the leader never decodes the sealed command.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId, UnixMillis};
 use bailiwick_net::{CallError, Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{Propose, ProposeAnswer, ReadIndex, ReadIndexAnswer};
+use bailiwick_proto::peer::{Propose, ProposeAnswer};
 use bailiwick_raft::adapter::state_machine::GroupStateMachine;
-use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, Raft, RaftId, TypeConfig};
 use bytes::Bytes;
-use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use prost::Message as _;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::freshness::Freshness;
+use super::pulse::pulse_of;
 use super::wire;
 use crate::environment::Clock;
 
 /// The version of the messages between members.
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
+/// The longest wait for the next leader, when the last one has just handed over.
+const HANDOVER_WAIT_MAX: Duration = Duration::from_millis(400);
+const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The reason why a group did not take a command or answer a read.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -104,15 +106,10 @@ pub struct RaftGroup {
     raft: Raft,
     state_machine: GroupStateMachine,
     reader: StateReader,
-    mesh: Arc<Mesh>,
+    pub(super) mesh: Arc<Mesh>,
     proposal_check: ProposalCheck,
     clock: Clock,
-    /// The last time at which this replica was confirmed to be up to date, in milliseconds after `started_at`. -1
-    /// means never.
-    confirmed_ms: AtomicI64,
-    /// The same moment by the wall clock.
-    confirmed_at_ms: AtomicI64,
-    started_at: Instant,
+    pub(super) freshness: Freshness,
 }
 
 impl RaftGroup {
@@ -127,19 +124,8 @@ impl RaftGroup {
         proposal_check: ProposalCheck,
         clock: Clock,
     ) -> Self {
-        let (reader, confirmed_ms) = (state_machine.reader(), AtomicI64::new(-1));
-        Self {
-            id,
-            raft,
-            state_machine,
-            reader,
-            mesh,
-            proposal_check,
-            clock,
-            confirmed_ms,
-            confirmed_at_ms: AtomicI64::new(0),
-            started_at: Instant::now(),
-        }
+        let (reader, freshness) = (state_machine.reader(), Freshness::new(Arc::clone(&clock)));
+        Self { id, raft, state_machine, reader, mesh, proposal_check, clock, freshness }
     }
 
     /// The group's id.
@@ -202,12 +188,43 @@ impl RaftGroup {
         command: Bytes,
         within: Duration,
     ) -> Result<CommittedCommand, GroupError> {
-        match self.leader() {
-            Some((id, _)) if id == *self.raft.node_id() => {
-                self.propose_locally(command, within).await
+        let attempt = |within| {
+            let command = command.clone();
+            async move {
+                match self.leader() {
+                    Some((id, _)) if id == *self.raft.node_id() => {
+                        self.propose_locally(command, within).await
+                    }
+                    Some((_, name)) => self.forward_command(&name, command, within).await,
+                    None => Err(GroupError::NoLeader { group: self.id.clone() }),
+                }
             }
-            Some((_, name)) => self.forward_command(&name, command, within).await,
-            None => Err(GroupError::NoLeader { group: self.id.clone() }),
+        };
+        self.outlast_handover(within, attempt).await
+    }
+
+    /// Returns whether the leader was heard at its last pulse. A leader counts once its quorum has confirmed it.
+    pub(crate) fn has_live_leader(&self) -> bool {
+        self.freshness.was_leader_heard(pulse_of(&self.id) * 3 / 2)
+    }
+
+    /// Repeats an attempt that found no leader, if there was one a moment ago. No leader means that nothing was done.
+    pub(super) async fn outlast_handover<T, F: Future<Output = Result<T, GroupError>>>(
+        &self,
+        within: Duration,
+        attempt: impl Fn(Duration) -> F,
+    ) -> Result<T, GroupError> {
+        let (began, patience) = (Instant::now(), HANDOVER_WAIT_MAX.min(within * 3 / 4));
+        loop {
+            // On the heap, since every request's future would otherwise carry a whole call to a peer.
+            match Box::pin(attempt(within.saturating_sub(began.elapsed()))).await {
+                Err(GroupError::NoLeader { .. })
+                    if began.elapsed() < patience && self.has_live_leader() =>
+                {
+                    sleep(HANDOVER_POLL_INTERVAL).await;
+                }
+                done => return done,
+            }
         }
     }
 
@@ -270,7 +287,7 @@ impl RaftGroup {
         Ok(CommittedCommand { log_index: answer.log_index, outcome: answer.outcome.into() })
     }
 
-    fn map_call_error(&self, error: CallError) -> GroupError {
+    pub(super) fn map_call_error(&self, error: CallError) -> GroupError {
         let group = self.id.clone();
         match error {
             CallError::PeerFailure { failure, .. } if failure.kind == ErrorKind::Unavailable => {
@@ -286,97 +303,8 @@ impl RaftGroup {
         }
     }
 
-    fn map_decode_error(&self, error: &prost::DecodeError) -> GroupError {
+    pub(super) fn map_decode_error(&self, error: &prost::DecodeError) -> GroupError {
         GroupError::Broken { group: self.id.clone(), why: error.to_string() }
-    }
-
-    /// Confirms leadership, and returns the index that a linearizable read must wait for.
-    ///
-    /// # Errors
-    /// [`GroupError::NoLeader`] when this node does not lead or can't reach a quorum.
-    pub async fn read_index_locally(&self, within: Duration) -> Result<u64, GroupError> {
-        let asked = timeout(within, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
-        match asked {
-            Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
-            _ => Err(GroupError::NoLeader { group: self.id.clone() }),
-        }
-    }
-
-    async fn fetch_read_index(&self, within: Duration) -> Result<u64, GroupError> {
-        match self.leader() {
-            None => Err(GroupError::NoLeader { group: self.id.clone() }),
-            Some((id, _)) if id == *self.raft.node_id() => self.read_index_locally(within).await,
-            Some((_, leader)) => {
-                let body = ReadIndex { format: FORMAT }.encode_to_vec().into();
-                let called = wire::call_peer(
-                    &self.mesh,
-                    &leader,
-                    RpcMethod::ReadIndex,
-                    &self.id,
-                    body,
-                    within,
-                );
-                let answer = called.await.map_err(|error| self.map_call_error(error))?;
-                let answer = ReadIndexAnswer::decode(answer)
-                    .map_err(|error| self.map_decode_error(&error))?;
-                Ok(answer.log_index)
-            }
-        }
-    }
-
-    /// Waits until this replica has applied `index`.
-    ///
-    /// # Errors
-    /// [`GroupError::Behind`] when it has not within the bound.
-    pub async fn wait_applied(&self, index: u64, within: Duration) -> Result<(), GroupError> {
-        let mut applied = self.reader.watch_applied_index();
-        let reached = timeout(within, applied.wait_for(|now| *now >= index)).await;
-        match reached {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(GroupError::Behind { group: self.id.clone() }),
-        }
-    }
-
-    /// Confirms that this replica holds everything that was committed when the call began.
-    ///
-    /// # Errors
-    /// [`GroupError`] when no leader confirms it or the replica does not catch up in time.
-    pub async fn read_barrier(&self, within: Duration) -> Result<(), GroupError> {
-        let (began, began_at) = (self.started_at.elapsed(), (self.clock)());
-        let index = self.fetch_read_index(within).await?;
-        self.wait_applied(index, within).await?;
-        let began = i64::try_from(began.as_millis()).unwrap_or(i64::MAX);
-        self.confirmed_at_ms.store(began_at.0, Ordering::Release);
-        self.confirmed_ms.fetch_max(began, Ordering::Release);
-        Ok(())
-    }
-
-    /// Returns the time since this replica was last known to hold everything that was committed. `None` means never.
-    ///
-    /// The process's own clock stands still while the machine sleeps. So the wall clock counts too, if it says more.
-    #[must_use]
-    pub fn staleness(&self) -> Option<Duration> {
-        let fresh = u64::try_from(self.confirmed_ms.load(Ordering::Acquire)).ok()?;
-        let age = self.started_at.elapsed().saturating_sub(Duration::from_millis(fresh));
-        let confirmed_at = self.confirmed_at_ms.load(Ordering::Acquire);
-        let by_wall_clock = (self.clock)().0.saturating_sub(confirmed_at);
-        Some(age.max(Duration::from_millis(u64::try_from(by_wall_clock).unwrap_or_default())))
-    }
-
-    /// Makes sure that this replica's state is at most `age_max` old. It asks the leader only if it must.
-    ///
-    /// # Errors
-    /// [`GroupError`] when the age can't be confirmed.
-    pub async fn ensure_fresh(
-        &self,
-        age_max: Duration,
-        within: Duration,
-    ) -> Result<(), GroupError> {
-        match self.staleness() {
-            Some(age) if age <= age_max => Ok(()),
-            _ if is_planted(Mutant::StaleRead) => Ok(()),
-            _ => self.read_barrier(within).await,
-        }
     }
 }
 

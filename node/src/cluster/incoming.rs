@@ -10,7 +10,7 @@ use bailiwick_net::{
     AnySender, FrameReceiver, RpcHandler, RpcMethod, RpcReply, RpcTarget, VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndexAnswer, SnapshotHeader};
+use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndex, SnapshotHeader};
 use bailiwick_raft::adapter::message_target;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
@@ -19,11 +19,12 @@ use bailiwick_raft::types::{Snapshot, SnapshotMeta, TypeConfig, Vote};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 
 use super::wire::GroupFrame;
-use super::{RaftGroup, RaftGroups};
+use super::{HelloBuilder, PeerStatuses, RaftGroup, RaftGroups};
 use crate::authority::MessageGate;
 
 /// The time limit of a command or read that a peer forwards.
@@ -61,7 +62,9 @@ pub struct PeerRpcHandler {
     /// Checks each message before Raft sees it.
     pub gate: Arc<MessageGate>,
     /// Builds the hello that this node sends.
-    pub hello_builder: Box<dyn Fn() -> Hello + Send + Sync>,
+    pub hello_builder: HelloBuilder,
+    /// The latest hello of each peer.
+    pub statuses: Arc<PeerStatuses>,
     /// Receives the hellos of peers.
     pub on_hello: OnHello,
 }
@@ -95,7 +98,12 @@ impl GroupEntrance {
     fn read_append(&self, body: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Failure> {
         let request = AppendEntriesRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
         self.check_vote(&request.vote)?;
-        self.gate.check_entries(&self.group, &self.from, &request).map(|()| request)
+        self.gate.check_entries(&self.group, &self.from, &request)?;
+        // A former leader that still sends must not keep this replica from electing.
+        if self.group.raft().metrics().borrow_watched().vote <= request.vote {
+            self.group.freshness.hear_leader();
+        }
+        Ok(request)
     }
 }
 
@@ -110,6 +118,8 @@ impl PeerRpcHandler {
         let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
         let groups = Arc::clone(self.groups.get().ok_or_else(missing)?);
         let group = Arc::clone(groups.get(id).ok_or_else(missing)?);
+        let cluster_id = self.statuses.read_hello(&from.node_id(), |hello, _| hello.cluster_id);
+        self.gate.check_cluster(id, &from.node_id(), cluster_id.unwrap_or_default())?;
         Ok(GroupEntrance { gate: Arc::clone(&self.gate), groups, group, from: from.node_id() })
     }
 
@@ -152,7 +162,7 @@ impl PeerRpcHandler {
                 raft.handle_transfer_leader(request).await.map_err(|e| broken(&e))?.encode()
             }
             RpcMethod::Propose => self.handle_proposal(from, group, body).await?,
-            RpcMethod::ReadIndex => handle_read_index(group).await?,
+            RpcMethod::ReadIndex => handle_read_index(group, body).await?,
             _ => return Err(invalid_failure(&"this method takes no calls")),
         };
         Ok(GroupFrame::new_reply(group.id(), bytes))
@@ -274,9 +284,9 @@ async fn receive_frame(rx: &mut FrameReceiver) -> Result<Option<Bytes>, Failure>
     rx.recv().await.map_err(|error| Failure::new(error.kind(), error.to_string()))
 }
 
-async fn handle_read_index(group: &RaftGroup) -> Result<Bytes, Failure> {
-    let log_index = group.read_index_locally(REQUEST_TIMEOUT).await?;
-    Ok(ReadIndexAnswer { log_index }.encode_to_vec().into())
+async fn handle_read_index(group: &RaftGroup, body: Bytes) -> Result<Bytes, Failure> {
+    let asked = ReadIndex::decode(body).map_err(|error| invalid_failure(&error))?;
+    Ok(group.answer_read_index(&asked, REQUEST_TIMEOUT).await?.encode_to_vec().into())
 }
 
 impl RpcHandler for PeerRpcHandler {
@@ -291,7 +301,7 @@ impl RpcHandler for PeerRpcHandler {
                 RpcMethod::Hello => {
                     let hello = Hello::decode(body).map_err(|error| invalid_failure(&error))?;
                     (self.on_hello)(from, hello);
-                    Ok(RpcReply::exported(&(self.hello_builder)()))
+                    Ok(RpcReply::exported(&(self.hello_builder)(&from.node_id())))
                 }
                 RpcMethod::Custom(number) => {
                     let starting = || Failure::new(ErrorKind::Unavailable, "this node is starting");

@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeId;
+use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::{self, NodeLocation};
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
+use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
-use super::RaftGroup;
-use super::bootstrap::{PeerStatuses, log_version_of};
+use super::bootstrap::log_version_of;
+use super::{HEALTHY_AGE_MAX, PeerStatuses, RaftGroup};
 use crate::control::{ControlState, ControlView};
+use crate::operations::UpgradeHold;
 
 /// The interval at which the leader compares members and placement.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,54 +33,138 @@ enum MembershipChange {
     AddLearner(RaftId, GroupMember),
     /// Makes these members the voters.
     SetVoters(BTreeSet<RaftId>),
-    /// Removes members whose nodes were wiped and came back under new ids.
+    /// Removes members whose nodes were removed, or came back under new ids.
     RemoveMembers(BTreeSet<RaftId>),
     /// States the log versions that the members apply by now. All can apply a newer one, so the log gets it.
     RaiseLogVersion(BTreeMap<RaftId, GroupMember>),
 }
 
-/// Adjusts the members of `group` while this node leads it. Runs until it is cancelled.
-pub async fn reconcile_membership(
-    group: Arc<RaftGroup>,
-    control: Arc<ControlState>,
-    statuses: Arc<PeerStatuses>,
-    own: GroupMember,
-) {
-    let mut ticks = interval(CHECK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        if !group.is_leader() {
-            continue;
-        }
-        let wanted = target_membership(&group, &control.view(), &statuses, &own);
-        let membership = current_membership(&group);
-        if let Some(step) = plan_change(&wanted, &membership, &caught_up_members(&group)) {
-            apply_change(&group, step).await;
+/// Adjusts the members of the groups that this node leads.
+pub struct MembershipKeeper {
+    pub(crate) control: Arc<ControlState>,
+    pub(crate) statuses: Arc<PeerStatuses>,
+    pub(crate) own: GroupMember,
+    pub(crate) upgrade: Arc<UpgradeHold>,
+    /// A voter that is silent for this long gives its vote to a node that can take it.
+    pub(crate) absence_max: Duration,
+    pub(crate) started_at: Instant,
+}
+
+impl MembershipKeeper {
+    /// Runs for one group until it is cancelled.
+    pub async fn run(self: Arc<Self>, group: Arc<RaftGroup>) {
+        let mut ticks = interval_at(self.started_at, CHECK_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            ticks.tick().await;
+            if !group.is_leader() {
+                if self.own.log_version > LogVersion::FIRST {
+                    group.relieve_first_release(&self.statuses).await;
+                }
+                continue;
+            }
+            let view = self.control.view();
+            if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
+                group.hand_over(|heir| !view.should_rest(heir)).await;
+            }
+            let membership = current_membership(&group);
+            let wanted = self.target_membership(&group, &view, &membership);
+            let step = plan_change(&wanted, &membership, &caught_up_members(&group));
+            if let Some(step) = step.filter(|_| group.is_leader()) {
+                apply_change(&group, step).await;
+            }
         }
     }
+
+    fn target_membership(
+        &self,
+        group: &RaftGroup,
+        view: &ControlView,
+        now: &Membership,
+    ) -> TargetMembership {
+        let (sites, own) = (view.sites(), self.own.node_id());
+        let is_absent = |node: &NodeId| {
+            *node != own
+                && group.mesh.last_heard(node).unwrap_or(self.started_at).elapsed()
+                    > self.absence_max
+        };
+        let is_resting = |node: &NodeId| view.should_rest(node) || is_absent(node);
+        let members = placement::choose_members(group.id(), &sites);
+        let nodes = members.voters.iter().chain(&members.learners).filter_map(|name| {
+            let node = view.nodes.get(name)?;
+            let stated = match *name == own {
+                true => Some((self.own.log_version, self.upgrade.is_held())),
+                false => self
+                    .statuses
+                    .read_hello(name, |hello, _| (log_version_of(hello), hello.holds_upgrade)),
+            };
+            let (log_version, holds_upgrade) =
+                (stated.map(|(version, _)| version), stated.is_some_and(|(_, holds)| holds));
+            Some((
+                name.clone(),
+                TargetNode {
+                    raft_id: node.raft_id,
+                    site: node.site.clone(),
+                    log_version,
+                    holds_upgrade,
+                },
+            ))
+        });
+        let retired = now.nodes().filter(|(id, member)| {
+            view.ledger.retired_ids(&member.node_id()).any(|former| former == **id)
+                && (view.nodes.contains_key(&member.node_id()) || !is_planted(Mutant::KeepRemoved))
+        });
+        TargetMembership {
+            voters: choose_voters(group.id(), &sites, is_resting, now.voter_ids().count()),
+            nodes: nodes.collect(),
+            retired: retired.map(|(id, _)| *id).collect(),
+        }
+    }
+}
+
+/// Chooses the voters among the nodes that don't rest, unless that would leave fewer voters.
+fn choose_voters(
+    group: &GroupId,
+    sites: &[NodeLocation],
+    is_resting: impl Fn(&NodeId) -> bool,
+    voter_count: usize,
+) -> BTreeSet<NodeId> {
+    let mut all = placement::choose_members(group, sites);
+    // Of two nodes placement lets one vote. A group that had more would then acknowledge writes on a single disk.
+    if all.voters.len() == 1 && voter_count > 1 {
+        all.voters.append(&mut all.learners);
+    }
+    let working = Vec::from_iter(sites.iter().filter(|site| !is_resting(&site.node_id())).cloned());
+    let working = placement::choose_members(group, &working).voters;
+    if working.len() >= all.voters.len() { working } else { all.voters }
 }
 
 fn current_membership(group: &RaftGroup) -> Membership {
     group.raft().metrics().borrow_watched().membership_config.membership().clone()
 }
 
-/// Returns the members whose log is close to the leader's.
+/// Returns the members that answer, and whose log is close to the leader's.
 fn caught_up_members(group: &RaftGroup) -> BTreeSet<RaftId> {
     let metrics = group.raft().metrics().borrow_watched().clone();
     let last = metrics.last_log_index.unwrap_or_default();
     let near = |matched: u64| matched.saturating_add(CATCH_UP_ENTRIES_MAX) >= last;
-    let replication = metrics.replication.unwrap_or_default();
-    let followers = replication
-        .into_iter()
-        .filter(|(_, matched)| matched.as_ref().is_some_and(|id| near(id.index)));
-    followers.map(|(id, _)| id).chain([metrics.id]).collect()
+    let answers = |id: &RaftId| {
+        let node = metrics.membership_config.membership().get_node(id).map(GroupMember::node_id);
+        node.and_then(|node| group.mesh.last_heard(&node))
+            .is_some_and(|at| at.elapsed() < HEALTHY_AGE_MAX)
+    };
+    let followers = metrics.replication.iter().flatten();
+    let followers = followers
+        .filter(|(id, matched)| answers(id) && matched.is_some_and(|last| near(last.index)));
+    followers.map(|(id, _)| *id).chain([metrics.id]).collect()
 }
 
 /// The members that placement wants.
 struct TargetMembership {
     voters: BTreeSet<NodeId>,
     nodes: BTreeMap<NodeId, TargetNode>,
+    /// The members whose ids the registry has replaced or removed.
+    retired: BTreeSet<RaftId>,
 }
 
 /// A node that should be a member.
@@ -88,27 +174,8 @@ struct TargetNode {
     site: NodeLocation,
     /// The newest log version that it applies. `None` until it has sent a hello.
     log_version: Option<LogVersion>,
-}
-
-fn target_membership(
-    group: &RaftGroup,
-    view: &ControlView,
-    statuses: &PeerStatuses,
-    own: &GroupMember,
-) -> TargetMembership {
-    let members = placement::choose_members(group.id(), &view.sites());
-    let hellos = statuses.latest_hellos();
-    let log_version = |name: &NodeId| match *name == own.node_id() {
-        true => Some(own.log_version),
-        false => hellos.get(name).map(|(_, hello, _)| log_version_of(hello)),
-    };
-    let everyone = members.voters.iter().chain(&members.learners);
-    let nodes = everyone.filter_map(|name| {
-        let node = view.nodes.get(name)?;
-        let (raft_id, site) = (node.raft_id, node.site.clone());
-        Some((name.clone(), TargetNode { raft_id, site, log_version: log_version(name) }))
-    });
-    TargetMembership { nodes: nodes.collect(), voters: members.voters }
+    /// True while its operator may still put the former release back.
+    holds_upgrade: bool,
 }
 
 fn plan_change(
@@ -122,8 +189,10 @@ fn plan_change(
         return Some(learner);
     }
     // A member that has not registered is not removed. It may only be slow to start.
-    let registered = members.values().all(|member| wanted.nodes.contains_key(&member.node_id()));
-    if !registered {
+    let is_known = |(id, member): (&RaftId, &&GroupMember)| {
+        wanted.nodes.contains_key(&member.node_id()) || wanted.retired.contains(id)
+    };
+    if !members.iter().all(is_known) {
         return None;
     }
     let voters: BTreeSet<RaftId> =
@@ -131,13 +200,16 @@ fn plan_change(
     let voting: BTreeSet<RaftId> = now.voter_ids().collect();
     // A change of voters takes two entries. If only the first was written, both sets of voters must still agree.
     let unfinished = now.get_joint_config().len() > 1;
-    if (voting != voters || unfinished) && voters.iter().all(|id| caught_up.contains(id)) {
+    // A silent voter may stay one, but the others must make a quorum.
+    let can_commit = voters.difference(&voting).all(|id| caught_up.contains(id))
+        && voters.intersection(caught_up).count() * 2 > voters.len();
+    if (voting != voters || unfinished) && can_commit {
         return Some(MembershipChange::SetVoters(voters));
     }
     let gone: BTreeSet<RaftId> = members
         .iter()
         .filter(|(id, member)| {
-            wanted.nodes.get(&member.node_id()).is_some_and(|present| present.raft_id != **id)
+            wanted.nodes.get(&member.node_id()).is_none_or(|present| present.raft_id != **id)
         })
         .map(|(id, _)| *id)
         .filter(|id| !voting.contains(id))
@@ -156,16 +228,18 @@ fn missing_learner(wanted: &TargetMembership, now: &Membership) -> Option<Member
         let log_version = node.log_version.unwrap_or(LogVersion::FIRST);
         let is_missing = now.get_node(&node.raft_id).is_none() && log_version >= used;
         is_missing.then(|| {
-            let member = GroupMember::new(node.site.clone(), log_version);
+            // It states the version in use. With its own, the leave of an older member would raise the log's.
+            let member = GroupMember::new(node.site.clone(), used);
             MembershipChange::AddLearner(node.raft_id, member)
         })
     })
 }
 
-/// Raises the log's version as soon as every member applies a newer one.
+/// Raises the log's version as soon as every member applies a newer one, and none holds it back.
 fn raise_log_version(wanted: &TargetMembership, now: &Membership) -> Option<MembershipChange> {
     let upgraded = now.nodes().map(|(id, member)| {
-        let log_version = wanted.nodes.get(&member.node_id())?.log_version?;
+        let log_version =
+            wanted.nodes.get(&member.node_id()).filter(|node| !node.holds_upgrade)?.log_version?;
         Some((*id, GroupMember { log_version, ..member.clone() }))
     });
     let upgraded: BTreeMap<RaftId, GroupMember> = upgraded.collect::<Option<_>>()?;
@@ -218,126 +292,4 @@ fn check_change(group: &RaftGroup, step: &MembershipChange) -> Result<(), Member
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn site(name: &str) -> NodeLocation {
-        let region = name.rsplit_once('-').unwrap().0;
-        NodeLocation {
-            name: name.parse().unwrap(),
-            domain: "eu".parse().unwrap(),
-            region: region.parse().unwrap(),
-        }
-    }
-
-    /// The nodes that placement wants. All apply the newest log version.
-    fn want(nodes: &[(&str, u64)]) -> TargetMembership {
-        let node = |name: &str, raft_id| TargetNode {
-            raft_id,
-            site: site(name),
-            log_version: Some(LogVersion::NEWEST),
-        };
-        let nodes: BTreeMap<NodeId, TargetNode> =
-            nodes.iter().map(|(name, id)| (site(name).node_id(), node(name, *id))).collect();
-        TargetMembership { voters: nodes.keys().cloned().collect(), nodes }
-    }
-
-    fn have(voters: &[u64], nodes: &[(&str, u64)]) -> Membership {
-        let nodes: BTreeMap<u64, GroupMember> = nodes
-            .iter()
-            .map(|(n, id)| (*id, GroupMember::new(site(n), LogVersion::NEWEST)))
-            .collect();
-        Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap()
-    }
-
-    /// Applies the planned changes until none is left. All members count as caught up.
-    fn settle(
-        wanted: &TargetMembership,
-        mut now: Membership,
-    ) -> (Vec<MembershipChange>, Membership) {
-        let mut steps = Vec::new();
-        while let Some(step) = plan_change(wanted, &now, &(1..100).collect()) {
-            let mut nodes: BTreeMap<u64, GroupMember> =
-                now.nodes().map(|(i, n)| (*i, n.clone())).collect();
-            let mut voters: BTreeSet<u64> = now.voter_ids().collect();
-            match &step {
-                MembershipChange::AddLearner(id, node) => drop(nodes.insert(*id, node.clone())),
-                MembershipChange::SetVoters(ids) => voters = ids.clone(),
-                MembershipChange::RemoveMembers(ids) => nodes.retain(|id, _| !ids.contains(id)),
-                MembershipChange::RaiseLogVersion(members) => nodes = members.clone(),
-            }
-            steps.push(step);
-            now = Membership::new(vec![voters], nodes).unwrap();
-        }
-        (steps, now)
-    }
-
-    #[test]
-    fn a_wiped_node_comes_back_as_a_new_member_and_its_old_self_leaves() {
-        let wanted = want(&[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 9)]);
-        let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
-        let (steps, end) = settle(&wanted, now);
-        assert_eq!(steps.len(), 3, "{steps:?}");
-        assert_eq!(end.voter_ids().collect::<Vec<_>>(), [1, 2, 9]);
-        assert!(end.get_node(&3).is_none());
-    }
-
-    #[test]
-    fn a_member_that_has_not_registered_is_not_sent_away() {
-        let wanted = want(&[("eu-west-1", 1)]);
-        let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
-        assert_eq!(plan_change(&wanted, &now, &BTreeSet::from([1, 2, 3])), None);
-    }
-
-    #[test]
-    fn who_has_not_caught_up_does_not_vote_yet() {
-        let wanted = want(&[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
-        let now = have(&[1], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
-        assert_eq!(plan_change(&wanted, &now, &BTreeSet::from([1, 2])), None);
-    }
-
-    /// The first of the two entries of a change was committed, and then its leader was lost. Later, one dead node
-    /// would be enough to stop the group.
-    #[test]
-    fn a_change_of_voters_that_stopped_half_way_is_finished() {
-        let nodes = [("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)];
-        let wanted = want(&nodes);
-        let members = have(&[1], &nodes);
-        let members = members.nodes().map(|(id, member)| (*id, member.clone()));
-        let joint = vec![BTreeSet::from([1]), BTreeSet::from([1, 2, 3])];
-        let joint = Membership::new(joint, members.collect::<BTreeMap<_, _>>()).unwrap();
-        let (steps, end) = settle(&wanted, joint);
-        assert_eq!(steps, [MembershipChange::SetVoters(BTreeSet::from([1, 2, 3]))]);
-        assert_eq!(end.get_joint_config().len(), 1);
-    }
-
-    /// A rolling upgrade: the log gets its new version once the last member can apply it. From then on, no node of the
-    /// older release may join.
-    #[test]
-    fn the_log_version_rises_when_all_members_are_upgraded() {
-        let nodes = [("eu-west-1", 1), ("eu-west-2", 2)];
-        let mut wanted = want(&nodes);
-        let members = have(&[1, 2], &nodes);
-        let old = members.nodes().map(|(id, member)| {
-            (*id, GroupMember { log_version: LogVersion::FIRST, ..member.clone() })
-        });
-        let voters = vec![BTreeSet::from([1, 2])];
-        let old = Membership::new(voters, old.collect::<BTreeMap<_, _>>()).unwrap();
-        for not_yet in [None, Some(LogVersion::FIRST)] {
-            let name: NodeId = "eu/eu-west-2".parse().unwrap();
-            wanted.nodes.get_mut(&name).unwrap().log_version = not_yet;
-            assert_eq!(settle(&wanted, old.clone()).0, []);
-        }
-        let (steps, end) = settle(&want(&nodes), old);
-        assert!(matches!(steps[..], [MembershipChange::RaiseLogVersion(_)]), "{steps:?}");
-        assert_eq!(LogVersion::of_membership(&end), LogVersion::NEWEST);
-
-        let mut third = want(&[nodes[0], nodes[1], ("eu-north-1", 3)]);
-        third.voters.remove(&"eu/eu-north-1".parse().unwrap());
-        for (log_version, joins) in [(LogVersion::FIRST, 0), (LogVersion::NEWEST, 1)] {
-            let name: NodeId = "eu/eu-north-1".parse().unwrap();
-            third.nodes.get_mut(&name).unwrap().log_version = Some(log_version);
-            assert_eq!(settle(&third, end.clone()).0.len(), joins);
-        }
-    }
-}
+mod tests;

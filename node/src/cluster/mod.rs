@@ -1,18 +1,27 @@
 //! Raft between nodes: the groups, their network and membership, and the bootstrap of a cluster.
 
 mod bootstrap;
+mod freshness;
 mod group;
 mod groups;
+mod handover;
+mod hello;
 mod incoming;
 mod membership;
 mod network;
+mod pulse;
+mod reads;
+mod recovery;
 mod seeds;
 mod wire;
 
-pub use bootstrap::{PeerStatuses, bootstrap_group, run_hello_loop};
+pub use bootstrap::found_groups;
 pub use group::{CommittedCommand, GroupError, ProposalCheck, RaftGroup};
 pub use groups::RaftGroups;
+pub use hello::{HelloBuilder, PeerStatuses, run_hello_loop};
 pub use incoming::{OnHello, PeerRpcHandler, PeerServices};
-pub use membership::reconcile_membership;
+pub use membership::MembershipKeeper;
 pub use network::PeerNetworkFactory;
+pub use pulse::{HEALTHY_AGE_MAX, run_pulse};
+pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
 pub use seeds::{SeedList, SeedPeer};

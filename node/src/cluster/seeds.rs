@@ -1,18 +1,18 @@
 //! The seeds: peers of which the configuration knows a name and an address. Their certificates tell their domains.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_net::Mesh;
-use bailiwick_proto::peer::Hello;
+use bailiwick_proto::address::HostAddress;
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use super::bootstrap::{GATHER_INTERVAL, PeerStatuses, exchange_hello};
+use super::bootstrap::GATHER_INTERVAL;
+use super::hello::{HelloBuilder, PeerStatuses, exchange_hello};
 use crate::environment::Clock;
 
 /// The longest pause between two dials of a seed. A seed that starts late says hello by itself.
@@ -24,7 +24,7 @@ pub struct SeedPeer {
     /// The peer's name.
     pub name: NodeName,
     /// The address on which it listens for other nodes.
-    pub peer_address: SocketAddr,
+    pub peer_address: HostAddress,
 }
 
 /// The seeds of a node, and whether each was reached.
@@ -42,6 +42,10 @@ impl SeedList {
         Self { seeds, statuses }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.seeds.is_empty()
+    }
+
     pub(super) fn have_all_answered(&self) -> bool {
         let mut open = self.seeds.iter().filter(|(_, reached)| !reached.load(Ordering::Acquire));
         open.all(|(seed, _)| self.have_namesakes_greeted(&seed.name))
@@ -55,12 +59,7 @@ impl SeedList {
     }
 
     /// Dials each seed until it has answered, and puts it into the peer directory.
-    pub async fn greet_all(
-        self: Arc<Self>,
-        mesh: Arc<Mesh>,
-        own: Arc<dyn Fn() -> Hello + Send + Sync>,
-        clock: Clock,
-    ) {
+    pub async fn greet_all(self: Arc<Self>, mesh: Arc<Mesh>, own: HelloBuilder, clock: Clock) {
         let greetings = self.seeds.iter().map(|(seed, reached)| async {
             let mut pause = GATHER_INTERVAL;
             while !self.greet(seed, &mesh, &own, &clock).await
@@ -74,20 +73,14 @@ impl SeedList {
         join_all(greetings.collect::<Vec<_>>()).await;
     }
 
-    async fn greet(
-        &self,
-        seed: &SeedPeer,
-        mesh: &Mesh,
-        own: &Arc<dyn Fn() -> Hello + Send + Sync>,
-        clock: &Clock,
-    ) -> bool {
-        let Ok(peer) = mesh.identify_node(&seed.name, seed.peer_address).await else {
+    async fn greet(&self, seed: &SeedPeer, mesh: &Mesh, own: &HelloBuilder, clock: &Clock) -> bool {
+        let Ok(peer) = mesh.identify_node(&seed.name, seed.peer_address.clone()).await else {
             return false;
         };
         if peer == mesh.local_identity().node_id() {
             return true;
         }
-        mesh.peer_directory().set_node(&peer, seed.peer_address);
+        mesh.peer_directory().set_node(&peer, seed.peer_address.clone());
         exchange_hello(mesh, &peer, own, &self.statuses, clock).await
     }
 }

@@ -2,24 +2,30 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::ErrorCollector;
 use crate::learning::{LearningSettings, RetrainingSchedule};
 
 /// The settings for learning, as written. Without `every_hours` or `moved`, no run starts by itself.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawLearning {
-    /// The number of hours between the starts of two runs.
+    /// The hours between the starts of two runs. Without this or `moved`, only `bailiwick learn` starts one.
+    #[schemars(example = 24)]
     pub every_hours: Option<u32>,
     /// The change in the number of items that starts a run, as a share of the items that the model knows.
+    #[schemars(example = 0.1)]
     pub moved: Option<f64>,
-    /// The domains that learn together, such as `eu,in+us`.
+    /// The domains that learn together. Without it, the widest circles that the packs allow.
+    #[schemars(example = &"eu,in+us")]
     pub circles: Option<String>,
-    /// The share of NDCG that a new model may lose.
+    /// The share of NDCG that a new model may lose. One that loses more waits for a person, or is withdrawn.
+    #[schemars(extend("default" = LearningSettings::default().loss_max))]
     pub loss_max: Option<f64>,
-    /// The number of minutes between two comparisons of a newly served model with the one before.
+    /// The minutes between two comparisons of a newly served model with the one before. Each reads all users.
+    #[schemars(extend("default" = LearningSettings::default().watch_interval.as_secs() / 60))]
     pub watch_minutes: Option<u32>,
 }
 

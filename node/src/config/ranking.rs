@@ -15,6 +15,7 @@ use std::num::NonZeroU64;
 
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::SlateObjectives;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::ErrorCollector;
@@ -24,22 +25,29 @@ const DAY_MS: f64 = 24.0 * 3_600_000.0;
 const HALF_LIFE_DAYS_MAX: f64 = 36_500.0;
 
 /// The `[ranking]` table as it is written in the file. A missing field has no weight and sets no limit.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawRanking {
-    /// The weight of calibration, 0 to 1.
+    /// The weight, 0 to 1, that keeps the mix of categories close to the user's history. Each weight costs relevance.
+    #[schemars(extend("default" = 0.0))]
     pub calibration: Option<f64>,
-    /// The weight of freshness, 0 to 1. Together with calibration it is at most 1.
+    /// The weight, 0 to 1, that prefers newer items.
+    #[schemars(extend("default" = 0.0))]
     pub freshness: Option<f64>,
     /// The age in days at which an item counts half as fresh as a new one.
+    #[schemars(extend("default" = 30.0))]
     pub freshness_half_life_days: Option<f64>,
-    /// The weight of nearness, 0 to 1.
+    /// The weight, 0 to 1, that prefers items from where the user is.
+    #[schemars(extend("default" = 0.0))]
     pub nearness: Option<f64>,
-    /// The weight of small creators, 0 to 1.
+    /// The weight, 0 to 1, that prefers creators with few items.
+    #[schemars(extend("default" = 0.0))]
     pub small_creators: Option<f64>,
-    /// The largest share of a slate's items by one creator, above 0 and up to 1.
+    /// The largest share of a slate's items by one creator, above 0. 1 sets no limit.
+    #[schemars(extend("default" = 1.0))]
     pub creator_share_max: Option<f64>,
-    /// The largest share of a slate's items that exploration inserts, 0 to 1.
+    /// The largest share of a slate that goes to random new items, so that they get their first events.
+    #[schemars(extend("default" = 0.0))]
     pub exploration_share_max: Option<f64>,
 }
 

@@ -8,8 +8,10 @@ use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
-    ControlCommand, ControlOutcome, ControlRow, DomainStatement, SetClusterVersion, StatementBody,
+    ControlCommand, ControlOutcome, ControlRow, DomainStatement, MachineChange, SetClusterVersion,
+    StatementBody,
 };
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StoreError;
@@ -19,6 +21,7 @@ use bailiwick_raft::store::machine::{
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::proposal::needs_sixth_version;
 use super::state::ControlState;
 use super::unsigned::{self, WrittenRow};
 use super::{SnapshotAudit, learning};
@@ -166,7 +169,9 @@ impl ControlMachine {
         statement: &DomainStatement,
         view: &mut StateView<'_>,
     ) -> Result<(), Failure> {
-        if !self.needs_signatures(at) {
+        if !self.needs_signatures(at)
+            || at.log_version < LogVersion::SIXTH && needs_sixth_version(statement)
+        {
             return Err(refused_failure("statements count once all nodes are upgraded"));
         }
         let mut ledger = self.lock_ledger();
@@ -219,7 +224,12 @@ pub fn decode_control_command(bytes: &[u8]) -> Result<(Command, i64), CommandDec
     // A change that this build does not know is decoded as none.
     let is_known = |change: &Command| match change {
         Command::Statement(statement) => !StatementBody::decode(statement.body.as_slice())
-            .is_ok_and(|body| body.content.is_none()),
+            .is_ok_and(|body| {
+                matches!(
+                    body.content,
+                    None | Some(Content::Machine(MachineChange { change: None }))
+                )
+            }),
         Command::Circle(command) => command.action.is_some(),
         _ => true,
     };

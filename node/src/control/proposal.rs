@@ -8,7 +8,7 @@ use bailiwick_core::policy::PackFile;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{ControlCommand, RegisterNode, StatementBody};
+use bailiwick_proto::store::{ControlCommand, DomainStatement, RegisterNode, StatementBody};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
@@ -69,6 +69,9 @@ pub(crate) fn check_command_version(
     version: Option<LogVersion>,
 ) -> Result<(), Failure> {
     let (needed, what) = match decode_control_command(command) {
+        Ok((Command::Statement(statement), _)) if needs_sixth_version(&statement) => {
+            (LogVersion::SIXTH, "host names and changes of machines")
+        }
         Ok((Command::Statement(_), _)) => (LogVersion::FOURTH, "statements"),
         Ok((Command::Circle(_), _)) => (LogVersion::FIFTH, "learning circles"),
         _ => return Ok(()),
@@ -78,7 +81,21 @@ pub(crate) fn check_command_version(
         Some(_) => ErrorKind::Refused,
         None => ErrorKind::Unavailable,
     };
-    Err(Failure::new(kind, format!("{what} count once all nodes are upgraded")))
+    Err(Failure::new(
+        kind,
+        format!(
+            "{what} count once all nodes are upgraded, after `bailiwick cluster finalize-upgrade`"
+        ),
+    ))
+}
+
+pub(super) fn needs_sixth_version(statement: &DomainStatement) -> bool {
+    match StatementBody::decode(statement.body.as_slice()).ok().and_then(|body| body.content) {
+        Some(Content::Node(node)) => {
+            NodeRecord::from_proto(&node).is_some_and(|node| node.has_host_name())
+        }
+        content => matches!(content, Some(Content::Machine(_))),
+    }
 }
 
 fn pack_domain(source: &str) -> Option<DomainId> {
@@ -88,7 +105,7 @@ fn pack_domain(source: &str) -> Option<DomainId> {
 #[cfg(test)]
 mod tests {
     use bailiwick_proto::store::circle_command::Action;
-    use bailiwick_proto::store::{CircleCommand, ClaimRun, DomainStatement};
+    use bailiwick_proto::store::{CircleCommand, ClaimRun, MachineChange};
 
     use super::*;
 
@@ -104,7 +121,17 @@ mod tests {
             action: Some(Action::Claim(ClaimRun::default())),
             ..Default::default()
         };
-        for (change, needed) in [(Command::Statement(statement), 4), (Command::Circle(claim), 5)] {
+        let drain = Some(bailiwick_proto::store::machine_change::Change::Drain("a".into()));
+        let body = StatementBody {
+            content: Some(Content::Machine(MachineChange { change: drain })),
+            at_ms: 0,
+        };
+        let machine = DomainStatement { body: body.encode_to_vec(), ..Default::default() };
+        for (change, needed) in [
+            (Command::Statement(statement), 4),
+            (Command::Circle(claim), 5),
+            (Command::Statement(machine), 6),
+        ] {
             let command =
                 ControlCommand { format: 1, at_ms: 0, change: Some(change) }.encode_to_vec();
             let refusals = [None, Some(needed - 1), Some(needed)].map(|version| {

@@ -7,6 +7,7 @@ use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::PackSet;
 use bailiwick_ledger::{DomainRecord, Ledger, NodeRecord};
+use bailiwick_proto::edge::Issuer;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{ControlRow, DomainLearning};
 use bailiwick_raft::store::StoreError;
@@ -64,6 +65,22 @@ impl ControlView {
     #[must_use]
     pub fn sites(&self) -> Vec<NodeLocation> {
         self.nodes.values().map(|node| node.site.clone()).collect()
+    }
+
+    /// Returns whether a node is drained or removed. It then should neither lead nor vote.
+    #[must_use]
+    pub fn should_rest(&self, node: &NodeId) -> bool {
+        self.ledger.is_draining(node)
+            || !self.nodes.contains_key(node) && self.ledger.retired_ids(node).next().is_some()
+    }
+
+    /// Returns the node that has a domain's newest issuing key.
+    #[must_use]
+    pub fn issuer_of(&self, domain: &DomainId) -> Option<Issuer> {
+        let newest = self.ledger.issuers_of(domain).last()?;
+        let node =
+            self.nodes.get(&NodeId { name: newest.name.parse().ok()?, domain: domain.clone() })?;
+        Some(Issuer { address: node.edge_address.to_string(), key: newest.key.clone() })
     }
 
     /// Returns a domain's latest run, its models, and the privacy budget spent on its people.

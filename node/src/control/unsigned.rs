@@ -28,7 +28,8 @@ pub(super) fn put_pack(pack: PutPack, view: &mut StateView<'_>) -> WrittenRow {
 }
 
 pub(super) fn put_node(node: RegisterNode, view: &mut StateView<'_>) -> WrittenRow {
-    let record = NodeRecord::from_proto(&node).ok_or("the node's record is not well-formed")?;
+    let record = NodeRecord::from_proto(&node).filter(|record| !record.has_host_name());
+    let record = record.ok_or("the node's record is not well-formed")?;
     write_row(view, ControlKey::Node(record.site.name.as_str()), Row::Node(node))
 }
 

@@ -1,6 +1,8 @@
 //! The key-encryption keys, which wrap data keys. There is one for each epoch.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use bailiwick_proto::store::{Sealed, WrappedKey};
 
@@ -34,62 +36,97 @@ pub trait KeyRing: Send + Sync {
     -> Result<DataKey, SealError>;
 }
 
-/// The key-encryption keys of this node by epoch, held in memory.
+/// The key-encryption keys of this node by epoch, held in memory. It may get further ones while the node runs.
 pub struct KekRing {
-    epochs: BTreeMap<u32, EpochKek>,
-    newest_epoch: u32,
+    epochs: RwLock<BTreeMap<u32, EpochKek>>,
+    current_epoch: AtomicU32,
     entropy: Box<dyn EntropySource>,
 }
 
+#[derive(Clone)]
 struct EpochKek {
     wrapping_key: SecretKey,
     check_value: [u8; 16],
 }
 
+impl EpochKek {
+    fn derive(epoch: u32, key: &SecretKey) -> Self {
+        let check_value = key.derive_key("epoch check").compute_mac_128(&[&epoch.to_be_bytes()]);
+        Self { wrapping_key: key.derive_key("epoch wrapping"), check_value }
+    }
+}
+
 impl std::fmt::Debug for KekRing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KekRing").field("epochs", &self.epochs.keys()).finish_non_exhaustive()
+        f.debug_struct("KekRing")
+            .field("epochs", &self.read_epochs().keys())
+            .finish_non_exhaustive()
     }
 }
 
 impl KekRing {
-    /// Creates a ring of these keys by epoch, from 1 on. Returns `None` without a key.
+    /// Creates a ring of these keys by epoch, from 1 on. It wraps under the newest. Returns `None` without a key.
     #[must_use]
     pub fn new(keys: &BTreeMap<u32, SecretKey>, entropy: Box<dyn EntropySource>) -> Option<Self> {
         let newest = *keys.keys().next_back().filter(|epoch| **epoch > 0)?;
-        let epochs = keys
-            .iter()
-            .map(|(epoch, key)| {
-                let check = key.derive_key("epoch check").compute_mac_128(&[&epoch.to_be_bytes()]);
-                (
-                    *epoch,
-                    EpochKek { wrapping_key: key.derive_key("epoch wrapping"), check_value: check },
-                )
-            })
-            .collect();
-        Some(Self { epochs, newest_epoch: newest, entropy })
+        let epochs = keys.iter().map(|(epoch, key)| (*epoch, EpochKek::derive(*epoch, key)));
+        Some(Self { epochs: RwLock::new(epochs.collect()), current_epoch: newest.into(), entropy })
     }
 
-    fn require_epoch(&self, epoch: u32) -> Result<&EpochKek, SealError> {
-        self.epochs.get(&epoch).ok_or(SealError::UnknownEpoch { epoch, newest: self.newest_epoch })
+    fn read_epochs(&self) -> RwLockReadGuard<'_, BTreeMap<u32, EpochKek>> {
+        self.epochs.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the key of an epoch, without wrapping under it yet.
+    ///
+    /// # Errors
+    /// [`SealError::WrongEpochKey`] if the ring has another key for the epoch.
+    pub fn add_epoch(&self, epoch: u32, key: &SecretKey) -> Result<(), SealError> {
+        let new = EpochKek::derive(epoch, key);
+        let mut epochs = self.epochs.write().unwrap_or_else(PoisonError::into_inner);
+        let is_same =
+            epochs.entry(epoch).or_insert_with(|| new.clone()).check_value == new.check_value;
+        is_same.then_some(()).ok_or(SealError::WrongEpochKey { epoch })
+    }
+
+    /// Wraps under `epoch` from now on.
+    pub(crate) fn use_epoch(&self, epoch: u32) {
+        self.current_epoch.store(epoch, Ordering::Relaxed);
+    }
+
+    /// Returns the newest epoch that this node has a key for.
+    #[must_use]
+    pub fn newest_epoch(&self) -> u32 {
+        self.read_epochs().keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// Returns a value for each epoch by which two nodes see whether they have the same key.
+    pub(crate) fn check_values(&self) -> BTreeMap<u32, Vec<u8>> {
+        self.read_epochs().iter().map(|(epoch, key)| (*epoch, key.check_value.to_vec())).collect()
+    }
+
+    fn require_epoch(&self, epoch: u32) -> Result<EpochKek, SealError> {
+        let found = self.read_epochs().get(&epoch).cloned();
+        found.ok_or_else(|| SealError::UnknownEpoch { epoch, newest: self.newest_epoch() })
     }
 }
 
 impl KeyRing for KekRing {
     fn current_epoch(&self) -> u32 {
-        self.newest_epoch
+        self.current_epoch.load(Ordering::Relaxed)
     }
 
     fn oldest_epoch(&self) -> u32 {
-        self.epochs.keys().next().copied().unwrap_or(self.newest_epoch)
+        self.read_epochs().keys().next().copied().unwrap_or_default()
     }
 
     fn wrap_key(&self, key: &DataKey, context: &SealContext) -> Result<WrappedKey, SealError> {
-        let epoch = self.require_epoch(self.newest_epoch)?;
+        let number = self.current_epoch();
+        let epoch = self.require_epoch(number)?;
         let nonce = random_bytes(self.entropy.as_ref())?;
         let sealed = seal_bytes(&epoch.wrapping_key, nonce, context, key.secret().expose_secret())?;
         Ok(WrappedKey {
-            epoch: self.newest_epoch,
+            epoch: number,
             nonce: sealed.nonce,
             sealed: sealed.sealed,
             check: epoch.check_value.to_vec(),

@@ -18,6 +18,9 @@ pub enum SealError {
         /// The file system's error.
         source: io::Error,
     },
+    /// A key file can't be written.
+    #[error(transparent)]
+    File(#[from] bailiwick_net::secret::FileError),
     /// The keys lie inside the data directory. They would be stolen, backed up and restored with the data.
     #[error(
         "the keys directory {keys} lies inside the data directory {data}: keep keys off the data disk"
@@ -44,6 +47,9 @@ pub enum SealError {
         /// Bytes found.
         found: usize,
     },
+    /// Vault did not wrap or unwrap an epoch key.
+    #[error("Vault: {0}")]
+    Vault(String),
     /// The keys directory has no key of an epoch.
     #[error("{dir} holds no epoch-<n>.key with n from 1 on")]
     NoEpoch {
@@ -51,7 +57,9 @@ pub enum SealError {
         dir: PathBuf,
     },
     /// This node lacks an epoch that the cluster uses.
-    #[error("there is no key for epoch {epoch} here (newest here: {newest})")]
+    #[error(
+        "there is no key for epoch {epoch} here (newest here: {newest}): copy its file from another node's keys_dir"
+    )]
     UnknownEpoch {
         /// The epoch asked for.
         epoch: u32,

@@ -1,7 +1,8 @@
 //! The key files. A key is written once, only its owner can read it, and it never stands beside the data.
 //!
 //! ```text
-//! keys_dir/epoch-<n>.key   key-encryption key of epoch n; the highest one wraps new data keys
+//! keys_dir/epoch-<n>.key   key-encryption key of epoch n; the highest one that all nodes have wraps new data keys
+//! keys_dir/epoch-<n>.vault the same, wrapped by Vault
 //! keys_dir/row.key         the domain's secret: row keys, slots, revisions
 //! keys_dir/receipt.key     Ed25519 seed of the key that signs receipts
 //! keys_dir/receipt.pub     its public key, which every node needs
@@ -23,8 +24,8 @@ use super::epochs::KekRing;
 use super::error::SealError;
 use super::secret::{EntropySource, SecretKey, random_bytes};
 
-const ROW_KEY_FILE: &str = "row.key";
-const RECEIPT_KEY_FILE: &str = "receipt.key";
+pub(super) const ROW_KEY_FILE: &str = "row.key";
+pub(super) const RECEIPT_KEY_FILE: &str = "receipt.key";
 const RECEIPT_PUBLIC_KEY_FILE: &str = "receipt.pub";
 const FIRST_EPOCH: u32 = 1;
 
@@ -56,7 +57,10 @@ pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32]
     builder.recursive(true).mode(0o700).create(dir).map_err(SealError::io("create", dir))?;
     let entropy = SystemRandom::new();
     let public = receipt_public_key(seed)?;
-    write_new_key(&dir.join(epoch_file_name(FIRST_EPOCH)), &random_bytes::<32>(&entropy)?)?;
+    write_new_key(
+        &dir.join(epoch_file_name(FIRST_EPOCH, PLAIN_ENDING)),
+        &random_bytes::<32>(&entropy)?,
+    )?;
     write_new_key(&dir.join(ROW_KEY_FILE), &random_bytes::<32>(&entropy)?)?;
     write_new_key(&dir.join(RECEIPT_KEY_FILE), seed.expose_secret())?;
     write_new_key(&dir.join(RECEIPT_PUBLIC_KEY_FILE), &public)?;
@@ -80,21 +84,23 @@ pub fn create_cluster_secret(file: &Path) -> Result<(), SealError> {
 /// [`SealError`] when `dir` lies inside `data_dir`, or when a key is missing, of the wrong size, or readable by
 /// others.
 pub fn open_domain_keys(dir: &Path, data_dir: &Path) -> Result<DomainKeys, SealError> {
-    open_with_entropy(dir, data_dir, Box::new(SystemRandom::new()))
+    open_with_epochs(dir, data_dir, &read_plain_epochs(dir)?, Box::new(SystemRandom::new()))
 }
 
-/// Like [`open_domain_keys`], but nonces for wrapping come from `entropy`.
+/// Like [`open_domain_keys`], with epoch keys that the caller has read. Nonces for wrapping come from `entropy`.
 ///
 /// # Errors
 /// As [`open_domain_keys`].
-pub fn open_with_entropy(
+pub fn open_with_epochs(
     dir: &Path,
     data_dir: &Path,
+    epochs: &BTreeMap<u32, SecretKey>,
     entropy: Box<dyn EntropySource>,
 ) -> Result<DomainKeys, SealError> {
     check_outside_data_dir(dir, data_dir)?;
     Ok(DomainKeys {
-        kek_ring: open_kek_ring(dir, entropy)?,
+        kek_ring: KekRing::new(epochs, entropy)
+            .ok_or_else(|| SealError::NoEpoch { dir: dir.to_owned() })?,
         domain_secret: DomainSecret::new(&read_secret(&dir.join(ROW_KEY_FILE))?),
         receipt_seed: read_secret(&dir.join(RECEIPT_KEY_FILE))?,
     })
@@ -117,22 +123,29 @@ pub(crate) fn receipt_public_key(seed: &SecretKey) -> Result<[u8; 32], SealError
     pair.public_key().as_ref().try_into().map_err(|_| bad())
 }
 
-fn epoch_file_name(epoch: u32) -> String {
-    format!("epoch-{epoch}.key")
+/// The ending of an epoch's file that holds the key itself.
+pub(super) const PLAIN_ENDING: &str = "key";
+
+pub(super) fn epoch_file_name(epoch: u32, ending: &str) -> String {
+    format!("epoch-{epoch}.{ending}")
 }
 
-fn open_kek_ring(dir: &Path, entropy: Box<dyn EntropySource>) -> Result<KekRing, SealError> {
-    let mut keys = BTreeMap::new();
+/// Returns the epochs that have a file with this ending.
+pub(super) fn list_epochs(dir: &Path, ending: &str) -> Result<Vec<u32>, SealError> {
+    let mut epochs = Vec::new();
     for entry in fs::read_dir(dir).map_err(SealError::io("list", dir))? {
         let name = entry.map_err(SealError::io("list", dir))?.file_name();
-        let number = name.to_str().and_then(|n| n.strip_prefix("epoch-")?.strip_suffix(".key"));
+        let number = name.to_str().and_then(|n| n.strip_prefix("epoch-")?.split('.').next());
         let epoch: Option<u32> = number.and_then(|n| n.parse().ok()).filter(|e| *e > 0);
         // Each epoch has one spelling: `epoch-01.key` is not epoch 1.
-        if let Some(epoch) = epoch.filter(|e| name.to_str() == Some(&epoch_file_name(*e))) {
-            keys.insert(epoch, read_secret(&dir.join(name))?);
-        }
+        epochs.extend(epoch.filter(|e| name.to_str() == Some(&epoch_file_name(*e, ending))));
     }
-    KekRing::new(&keys, entropy).ok_or_else(|| SealError::NoEpoch { dir: dir.to_owned() })
+    Ok(epochs)
+}
+
+pub(super) fn read_plain_epochs(dir: &Path) -> Result<BTreeMap<u32, SecretKey>, SealError> {
+    let read = |epoch| Ok((epoch, read_secret(&dir.join(epoch_file_name(epoch, PLAIN_ENDING)))?));
+    list_epochs(dir, PLAIN_ENDING)?.into_iter().map(read).collect()
 }
 
 /// Refuses keys inside the data directory. Symbolic links are followed first, so that no link brings the keys back
@@ -145,7 +158,7 @@ fn check_outside_data_dir(keys: &Path, data: &Path) -> Result<(), SealError> {
     }
 }
 
-fn read_secret(path: &Path) -> Result<SecretKey, SealError> {
+pub(super) fn read_secret(path: &Path) -> Result<SecretKey, SealError> {
     let file = File::open(path).map_err(SealError::io("open", path))?;
     let mode =
         file.metadata().map_err(SealError::io("inspect", path))?.permissions().mode() & 0o777;

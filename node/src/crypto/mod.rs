@@ -10,11 +10,15 @@ mod data_key;
 mod domain;
 mod epochs;
 mod error;
+mod key_folder;
 pub mod keys;
 mod secret;
+mod vault;
 
 pub use data_key::{DataKey, RowNonce, SealContext};
 pub use domain::{DEFAULT_TENANT, DomainSecret, UserDigest, UserKey};
 pub use epochs::{KekRing, KeyRing};
 pub use error::SealError;
+pub use key_folder::KeyFolder;
 pub use secret::{EntropySource, SecretKey};
+pub use vault::VaultTransit;

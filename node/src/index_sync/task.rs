@@ -33,7 +33,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn maintain_index(index_sync: Arc<IndexSync>, tasks: TaskSupervisor) {
     let mut state = SyncState::default();
     let mut ticks = interval(SYNC_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
         let Some(index) = index_sync.catalog.item_index() else { continue };

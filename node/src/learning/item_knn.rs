@@ -47,7 +47,7 @@ impl NeighborListPositions {
 /// Background task that keeps the item neighbors up to date, over the items of the served model.
 pub async fn maintain_item_neighbors(learning: Arc<FederatedLearning>) {
     let mut ticks = interval(CHECK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut made: Option<(Instant, Vec<u8>)> = None;
     loop {
         ticks.tick().await;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::control::{is_running, list_manifests};
 use crate::learning::FederatedLearning;
@@ -28,18 +29,20 @@ pub async fn maintain_served_model(learning: Arc<FederatedLearning>) {
 
 async fn serve_active_models(learning: &Arc<FederatedLearning>) {
     let mut served = None;
+    let mut ticks = steady_ticks(SYNC_INTERVAL);
     loop {
         if let Err(failure) = learning.sync_active_model(&mut served).await {
             tracing::warn!(%failure, "the model is not served yet");
         }
-        sleep(SYNC_INTERVAL).await;
+        ticks.tick().await;
     }
 }
 
 async fn sweep_models(learning: &Arc<FederatedLearning>) {
     let (mut swept, mut swept_at) = (None, Instant::now());
+    let mut ticks = steady_ticks(SYNC_INTERVAL);
     loop {
-        sleep(SYNC_INTERVAL).await;
+        ticks.tick().await;
         // Before the view is first confirmed, it may name the models of long ago.
         let is_confirmed = learning.control_group().is_ok_and(|group| group.staleness().is_some());
         let used = Some((learning.list_used_models(), learning.models.served_hash()));

@@ -3,11 +3,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_core::limits;
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::Mesh;
 use bailiwick_net::token::TokenScope;
@@ -26,13 +25,13 @@ use super::remote_domain::{STATUS_METHOD_ID, call_node};
 use super::routes::RpcResult;
 use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::{ControlState, ControlView};
+use crate::crypto::KeyRing as _;
+use crate::operations::{LocalMachine, Severity};
 
 /// A peer that was not heard of for this long counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// A node abroad may take this long to say how its groups are.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// A replica that was last confirmed longer ago than this has not caught up.
-const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
 /// Bytes of an echo's answer.
 const ECHO_BYTES_MAX: usize = 1 << 20;
 
@@ -43,6 +42,7 @@ pub struct ClusterService {
     pub(crate) peer_statuses: Arc<PeerStatuses>,
     pub(crate) groups: RaftGroups,
     pub(crate) control: Arc<ControlState>,
+    pub(crate) machine: Arc<LocalMachine>,
     /// True once the node has offered the cluster the packs of its `policies_dir`.
     pub(crate) has_stated_packs: AtomicBool,
 }
@@ -55,7 +55,7 @@ impl Cluster for ClusterService {
     ) -> RpcResult<v1::ClusterStatus> {
         let (caller, _) = self.context.accept(request)?;
         caller.require_scope(TokenScope::ClusterAdmin)?;
-        Ok(Response::new(self.cluster_status().await))
+        Ok(Response::new(self.cluster_status(STATUS_TIMEOUT).await))
     }
 }
 
@@ -83,10 +83,11 @@ impl Node for ClusterService {
 }
 
 impl ClusterService {
-    /// Whether a node is this one, or was heard of lately.
-    fn is_reachable(&self, node: &NodeId) -> bool {
+    /// Whether a node is this one, is connected, or was heard of lately.
+    pub(crate) fn is_reachable(&self, node: &NodeId) -> bool {
         let heard = self.mesh.last_heard(node);
         *node == self.context.identity.node_id()
+            || self.mesh.is_connected(node)
             || heard.is_some_and(|at| at.elapsed() < SILENCE_MAX)
     }
 
@@ -99,6 +100,7 @@ impl ClusterService {
             region: node.site.region.to_string(),
             address: node.edge_address.to_string(),
             reachable: self.is_reachable(&node.site.node_id()),
+            draining: view.ledger.is_draining(&node.site.node_id()),
         });
         let mut topology = edge::Topology {
             version: view.applied_index,
@@ -106,6 +108,9 @@ impl ClusterService {
             edges: edge_urls(&view),
             users_groups: users_groups(&view),
             lease_ms: u64::try_from(lease.as_millis()).unwrap_or(u64::MAX),
+            revocations: view.ledger.revocations().to_vec(),
+            domains: self.machine.trust.current().to_entries(),
+            issuer: view.issuer_of(self.context.domain()),
             ..edge::Topology::default()
         };
         if call.known_version != view.applied_index {
@@ -121,53 +126,42 @@ impl ClusterService {
         topology
     }
 
-    /// The reasons why this node is not ready, in words.
-    #[must_use]
-    pub fn unready_reasons(&self) -> Vec<String> {
-        let mut reasons: Vec<String> = self
-            .groups
-            .iter()
-            .filter(|group| group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX))
-            .map(|group| format!("group {} has not caught up", group.id()))
-            .collect();
-        let view = self.control.view();
-        if !view.nodes.contains_key(&self.context.identity.node_id()) {
-            reasons.push("this node is not registered".into());
+    fn own_status(&self) -> v1::NodeStatus {
+        let (identity, machine, now) = (&self.context.identity, &self.machine, self.context.now());
+        let chain =
+            machine.certificates.as_ref().map(|own| own.credentials.details()).unwrap_or_default();
+        let pending = self.unready_reasons();
+        v1::NodeStatus {
+            node: identity.name.to_string(),
+            region: identity.region.to_string(),
+            reachable: true,
+            ready: pending.is_empty(),
+            pending,
+            warnings: self.describe_problems(Severity::Warning),
+            draining: self.control.view().ledger.is_draining(&identity.node_id()),
+            certificate_seconds_left: chain.first().map(|own| own.seconds_left(now)),
+            certified_by: chain
+                .get(1)
+                .map(|issuer| bailiwick_ledger::sha256_hex(&issuer.public_key)),
+            issuer_seconds_left: machine
+                .load_issuer()
+                .map(|issuer| issuer.details.seconds_left(now)),
+            key_epoch: Some(machine.key_ring.current_epoch()),
+            newest_key_epoch: Some(machine.key_ring.newest_epoch()),
+            holds_upgrade: self.holds_upgrade(),
         }
-        if !self.has_stated_packs.load(Ordering::Relaxed) {
-            reasons.push("this node has not stated its packs yet".into());
-        }
-        if view.packs.packs().next().is_none() {
-            reasons.push("no policy pack is known".into());
-        }
-        if self.context.policy.lease_left().is_zero() {
-            reasons.push("the lease on the policy packs has run out".into());
-        }
-        let skew = self.peer_statuses.median_clock_skew_ms();
-        if skew.abs() > limits::CLOCK_SKEW_MS_MAX {
-            reasons.push(format!("this node's clock is {} ms off its peers'", -skew));
-        }
-        reasons
     }
 
     /// The state of this node and of the groups that run on it.
     #[must_use]
     pub fn local_status(&self) -> v1::ClusterStatus {
         let identity = &self.context.identity;
-        let pending = self.unready_reasons();
-        let node = v1::NodeStatus {
-            node: identity.name.to_string(),
-            region: identity.region.to_string(),
-            reachable: true,
-            ready: pending.is_empty(),
-            pending,
-        };
         v1::ClusterStatus {
             cluster: identity.cluster.to_string(),
             domains: vec![v1::DomainStatus {
                 domain: identity.domain.to_string(),
                 edge: None,
-                nodes: vec![node],
+                nodes: vec![self.own_status()],
             }],
             groups: self.groups.iter().map(|group| group_status(group)).collect(),
             placement_violations: self.placement_violations(),
@@ -175,10 +169,10 @@ impl ClusterService {
         }
     }
 
-    async fn cluster_status(&self) -> v1::ClusterStatus {
+    pub(crate) async fn cluster_status(&self, within: Duration) -> v1::ClusterStatus {
         let view = self.control.view();
         let others = view.nodes.keys().filter(|node| **node != self.context.identity.node_id());
-        let fetched = join_all(others.map(|node| self.fetch_status(node))).await;
+        let fetched = join_all(others.map(|node| self.fetch_status(node, within))).await;
         let mut answers: BTreeMap<_, _> = fetched.into_iter().flatten().collect();
         answers.insert(self.context.identity.node_id(), self.local_status());
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
@@ -188,12 +182,16 @@ impl ClusterService {
     }
 
     /// The status that another node reports, or `None` if it does not answer.
-    async fn fetch_status(&self, node: &NodeId) -> Option<(NodeId, v1::ClusterStatus)> {
+    async fn fetch_status(
+        &self,
+        node: &NodeId,
+        within: Duration,
+    ) -> Option<(NodeId, v1::ClusterStatus)> {
         if !self.is_reachable(node) {
             return None;
         }
         let request = StatusRequest { format: 1 };
-        let asked = call_node(&self.mesh, node, STATUS_METHOD_ID, &request, STATUS_TIMEOUT).await;
+        let asked = call_node(&self.mesh, node, STATUS_METHOD_ID, &request, within).await;
         Some((node.clone(), v1::ClusterStatus::decode(asked?).ok()?))
     }
 
@@ -206,7 +204,13 @@ impl ClusterService {
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
         let status = |node: &crate::control::NodeRecord| {
             let name = &node.site.node_id();
-            node_status(name, node.site.region.as_str(), self.is_reachable(name), answers.get(name))
+            let told = node_status(
+                name,
+                node.site.region.as_str(),
+                self.is_reachable(name),
+                answers.get(name),
+            );
+            v1::NodeStatus { draining: view.ledger.is_draining(name), ..told }
         };
         v1::DomainStatus {
             domain: domain.to_string(),
@@ -252,6 +256,7 @@ fn node_status(
         reachable,
         ready,
         pending,
+        ..own.cloned().unwrap_or_default()
     }
 }
 
@@ -288,8 +293,14 @@ fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
             |other: &v1::MemberStatus| other.domain.iter().zip(&member.domain).all(|(a, b)| a == b);
         let same =
             told.members.iter().find(|other| other.node == member.node && is_same_domain(other));
-        member.applied = member.applied.max(same.and_then(|other| other.applied));
+        let Some(same) = same else { continue };
+        member.applied = member.applied.max(same.applied);
+        if member.last_index.is_none() {
+            (member.last_term, member.last_index, member.staleness_ms) =
+                (same.last_term, same.last_index, same.staleness_ms);
+        }
     }
+    known.log_version = known.log_version.max(told.log_version);
 }
 
 fn edge_urls(view: &ControlView) -> BTreeMap<String, String> {
@@ -311,7 +322,13 @@ fn group_status(group: &RaftGroup) -> v1::GroupStatus {
         true => metrics.last_applied.as_ref().map(|log| log.index),
         false => replication.get(id).and_then(|log| log.as_ref()).map(|log| log.index),
     };
+    let last = group.raft().data_metrics().borrow_watched().last_log;
+    let staleness_ms = group.staleness().and_then(|age| u64::try_from(age.as_millis()).ok());
     let members = membership.nodes().map(|(id, member)| v1::MemberStatus {
+        leads: metrics.current_leader == Some(*id),
+        last_term: last.filter(|_| *id == metrics.id).map(|last| last.leader_id.term),
+        last_index: last.filter(|_| *id == metrics.id).map(|last| last.index),
+        staleness_ms: staleness_ms.filter(|_| *id == metrics.id),
         node: member.name.to_string(),
         domain: Some(member.domain.to_string()),
         role: if voters.contains(id) { "voter" } else { "learner" }.into(),
@@ -321,6 +338,8 @@ fn group_status(group: &RaftGroup) -> v1::GroupStatus {
         group: group.id().to_string(),
         leader: group.leader().map(|(_, node)| node.name.to_string()),
         term: metrics.current_term,
+        changing: membership.get_joint_config().len() > 1,
+        log_version: Some(group.reader().log_version().number()),
         members: members.collect(),
     }
 }
@@ -335,11 +354,14 @@ mod tests {
             domain: None,
             role: "voter".into(),
             applied: *applied,
+            ..Default::default()
         };
         let group = v1::GroupStatus {
             group: "control".into(),
             leader: leader.map(str::to_owned),
             term,
+            log_version: None,
+            changing: false,
             members: members.iter().map(member).collect(),
         };
         v1::ClusterStatus { groups: vec![group], ..v1::ClusterStatus::default() }

@@ -1,11 +1,13 @@
 //! The gRPC services that a node offers to routers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_net::trace::continue_trace;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::edge::node_server::NodeServer;
@@ -25,6 +27,7 @@ use http::header::CONTENT_LENGTH;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Status, Streaming};
+use tracing::Instrument as _;
 
 use super::{
     CatalogService, ClusterService, ErasureService, EventService, ImportService, LawService,
@@ -35,6 +38,8 @@ use super::{
 pub(super) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
+
+const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The answer of a gRPC method.
 pub(super) type RpcResult<T> = Result<tonic::Response<T>, Status>;
@@ -72,6 +77,8 @@ pub struct NodeServices {
     pub items: Arc<CatalogService>,
     /// The state of the cluster.
     pub cluster: Arc<ClusterService>,
+    /// The calls of operators and of joining machines.
+    pub operator: Arc<crate::operations::OperatorService>,
     /// Changes of the law.
     pub law: Arc<LawService>,
     /// Training runs and models.
@@ -103,18 +110,34 @@ impl NodeServices {
             .add_service(server!(LearningServer, self.training))
             .add_service(server!(ProbeServer, self.cluster))
             .add_service(server!(NodeServer, self.cluster));
-        let context = Arc::clone(&self.events.context);
+        let cluster = Arc::clone(&self.cluster);
         let prepare_call = from_fn(move |request: Request, next| {
-            let context = Arc::clone(&context);
+            let cluster = Arc::clone(&cluster);
             async move {
-                context.token_verifier.fetch_missing_key(request.headers()).await;
-                translate_call(request, next).await
+                if cluster.is_warming_up()
+                    && !matches!(
+                        method_name(request.uri().path()),
+                        "Echo" | "GetTopology" | "Status"
+                    )
+                {
+                    let failure =
+                        Failure::new(ErrorKind::Unavailable, "this node has just started");
+                    return Status::from(failure.with_retry_after(WARM_UP_RETRY_DELAY)).into_http();
+                }
+                cluster.context.token_verifier.fetch_missing_key(request.headers()).await;
+                let span = continue_trace(request.headers(), method_name(request.uri().path()));
+                translate_call(request, next).instrument(span).await
             }
         });
         // Around the routes, since it changes the path by which they are found.
         let translated = tower::Layer::layer(&prepare_call, routes.routes().into_axum_router());
         Routes::from(axum::Router::new().fallback_service(translated))
     }
+}
+
+/// Returns the last part of a gRPC path.
+fn method_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
 }
 
 /// Leads a call of any known version to its public method. A call of a later version finds no method.

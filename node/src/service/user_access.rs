@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
+use bailiwick_net::SharedTrust;
 use bailiwick_net::VerifiedPeer;
 use bailiwick_net::token::check_access;
 use bailiwick_proto::failure::Failure;
@@ -15,7 +16,7 @@ use bytes::Bytes;
 use super::caller::VerifiedCaller;
 use super::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
 use crate::cluster::{CommittedCommand, GroupError};
-use crate::consent_receipt::{ReceiptKeys, ReceiptSigner};
+use crate::consent_receipt::ReceiptSigner;
 use crate::crypto::UserKey;
 use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState};
 
@@ -45,21 +46,21 @@ pub struct UserAccess {
     pub(super) context: Arc<ServiceContext>,
     pub(super) shards: UserShards,
     pub(super) remote_domains: RemoteDomainClient,
-    pub(super) receipt_keys: ReceiptKeys,
+    pub(super) trust: SharedTrust,
     receipt_signer: ReceiptSigner,
 }
 
 impl UserAccess {
-    /// Access to the users in `shards`. `receipt_keys` are those of all domains.
+    /// Access to the users in `shards`. `trust` has the receipt keys of all domains.
     #[must_use]
     pub fn new(
         context: Arc<ServiceContext>,
         shards: UserShards,
         remote_domains: RemoteDomainClient,
-        receipt_keys: ReceiptKeys,
+        trust: SharedTrust,
         receipt_signer: ReceiptSigner,
     ) -> Self {
-        Self { context, shards, remote_domains, receipt_keys, receipt_signer }
+        Self { context, shards, remote_domains, trust, receipt_signer }
     }
 
     /// The users of this domain, by group.

@@ -222,7 +222,13 @@ impl UserAccess {
     ) -> Option<ReceiptClaims> {
         let (user_digest, audience) = caller.receipt_subject()?;
         let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
-        let read = self.receipt_keys.verify(text, &holder, self.context.now());
+        let bundle = self.trust.current();
+        let keys = bundle.domains.iter().map(|(domain, trust)| (domain.clone(), trust.receipt_key));
+        let read = crate::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
+            text,
+            &holder,
+            self.context.now(),
+        );
         read.inspect_err(|refusal| tracing::debug!(%refusal, "a receipt was rejected")).ok()
     }
 }

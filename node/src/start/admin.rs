@@ -1,5 +1,6 @@
 //! The operators' port: health without a token, numbers without a personal value.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -12,17 +13,20 @@ use prometheus_client::registry::Registry;
 use serde::Serialize;
 use tokio::net::TcpListener;
 
-use super::assemble::NodeComponents;
+use super::NodeCore;
 use super::error::StartError;
 use crate::metrics::NodeMetrics;
+use crate::operations::Severity;
 use crate::service::ClusterService;
 
 /// The answer of `/readyz`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 struct ReadinessReport {
     ready: bool,
     /// The reasons why the node is not ready.
     pending: Vec<String>,
+    /// The things to put right that don't stop the node yet.
+    warnings: Vec<String>,
 }
 
 /// The operators' services.
@@ -32,9 +36,18 @@ pub(super) struct AdminServer {
 }
 
 impl AdminServer {
-    pub(super) fn new(components: Arc<NodeComponents>, cluster: Arc<ClusterService>) -> Self {
-        let mut registry = Registry::with_prefix("bailiwick");
-        registry.register_collector(Box::new(NodeMetrics::new(components)));
+    pub(super) fn new(core: &NodeCore) -> Self {
+        let (mut registry, cluster) =
+            (Registry::with_prefix("bailiwick"), Arc::clone(&core.services.cluster));
+        registry.register(
+            "log_sync_seconds",
+            "The time of a sync of the log",
+            core.running.sync_seconds.clone(),
+        );
+        registry.register_collector(Box::new(NodeMetrics::new(
+            Arc::clone(&core.components),
+            Arc::clone(&cluster),
+        )));
         Self { cluster, registry: Arc::new(registry) }
     }
 
@@ -59,12 +72,28 @@ impl AdminServer {
     }
 }
 
+/// Answers `/readyz` with the reason why the node did not start. Runs until it is cancelled.
+///
+/// The port for peers stays closed, so that they never count this node as alive.
+///
+/// # Errors
+/// If the admin port can't be opened.
+pub async fn explain_start_failure(address: SocketAddr, error: &StartError) -> std::io::Result<()> {
+    let report =
+        ReadinessReport { ready: false, pending: vec![error.describe()], warnings: vec![] };
+    let app = Router::new()
+        .route("/livez", get(|| async { "ok" }))
+        .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, Json(report)) }));
+    axum::serve(TcpListener::bind(address).await?, app).await
+}
+
 async fn get_readiness(
     extract::State(cluster): extract::State<Arc<ClusterService>>,
 ) -> impl IntoResponse {
     let pending = cluster.unready_reasons();
     let status = if pending.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    (status, Json(ReadinessReport { ready: pending.is_empty(), pending }))
+    let warnings = cluster.describe_problems(Severity::Warning);
+    (status, Json(ReadinessReport { ready: pending.is_empty(), pending, warnings }))
 }
 
 async fn get_metrics(extract::State(registry): extract::State<Arc<Registry>>) -> impl IntoResponse {

@@ -15,7 +15,7 @@ use crate::blobs::{BlobStore, BlobTransfer};
 use crate::catalog::ItemCatalog;
 use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
 use crate::config::NodeConfig;
-use crate::consent_receipt::{ReceiptKeys, ReceiptSigner};
+use crate::consent_receipt::ReceiptSigner;
 use crate::control::{ControlClient, ControlState};
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
 use crate::decision_log::DecisionLog;
@@ -25,6 +25,7 @@ use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers, NeighborListPositions, UserShardReader};
 use crate::models::ModelStore;
+use crate::operations::{LocalMachine, OperatorService};
 use crate::policy::PolicyResolver;
 use crate::recommend::PopularityCache;
 use crate::revision::RevisionKeys;
@@ -74,6 +75,8 @@ pub struct NodeComponents {
     pub learning: Arc<FederatedLearning>,
     /// Index files, built here or fetched.
     pub index_sync: Arc<IndexSync>,
+    /// Keys, certificates and disk.
+    pub machine: Arc<LocalMachine>,
 }
 
 impl NodeComponents {
@@ -112,6 +115,10 @@ impl NodeComponents {
             #[cfg(any(feature = "mutants", debug_assertions))]
             catalog: Arc::clone(&items),
         });
+        let (cluster, law) = (
+            Arc::new(self.build_cluster_service()),
+            Arc::new(self.build_law_service(config, offload)),
+        );
         NodeServices {
             recommendations: Arc::new(RecommendService {
                 context: context(),
@@ -139,8 +146,12 @@ impl NodeComponents {
             }),
             erasures,
             items,
-            cluster: Arc::new(self.build_cluster_service()),
-            law: Arc::new(self.build_law_service(config, offload)),
+            operator: Arc::new(OperatorService {
+                cluster: Arc::clone(&cluster),
+                statements: Arc::clone(&law.rollout),
+            }),
+            cluster,
+            law,
             training: Arc::new(self.build_training_service()),
         }
     }
@@ -169,6 +180,7 @@ impl NodeComponents {
             peer_statuses: Arc::clone(&self.peer_statuses),
             groups: self.groups.clone(),
             control: Arc::clone(&self.control),
+            machine: Arc::clone(&self.machine),
             has_stated_packs: false.into(),
         }
     }
@@ -279,13 +291,11 @@ impl StartContext<'_> {
         let revisions = RevisionKeys::new(keys.cluster_key, domain.clone(), &keys.domain_secret);
         let revisions =
             RevisionTracker::new(revisions, groups.clone(), Arc::clone(&derived.control));
-        let receipt_keys =
-            self.bundle.domains.iter().map(|(name, trust)| (name.clone(), trust.receipt_key));
         let users = UserAccess::new(
             Arc::clone(&context),
             UserShards::new(keys.domain_secret, shards),
             RemoteDomainClient::new(Arc::clone(&self.mesh), Arc::clone(&derived.control)),
-            ReceiptKeys::new(receipt_keys.collect()),
+            self.machine.trust.clone(),
             ReceiptSigner::new(domain, keys.receipt_seed)?,
         );
         Ok(NodeComponents {
@@ -302,6 +312,7 @@ impl StartContext<'_> {
             event_buffer,
             learning,
             index_sync,
+            machine: Arc::clone(&self.machine),
         })
     }
 

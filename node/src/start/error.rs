@@ -1,5 +1,7 @@
 //! The errors that keep a node from starting.
 
+use std::error::Error as _;
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -35,7 +37,9 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The certificate is a router's.
-    #[error("the certificate is a router's, a node's is due (`bailiwick pki issue`)")]
+    #[error(
+        "the certificate is not a node's; issue one with the role `node` (`bailiwick pki issue`)"
+    )]
     WrongRole,
     /// A port can't be bound.
     #[error("cannot listen on {address}: {source}")]
@@ -43,14 +47,14 @@ pub enum StartError {
         /// The port.
         address: SocketAddr,
         /// The cause.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// The port for peers can't be bound.
     #[error(transparent)]
     Quic(#[from] QuicError),
     /// A socket can't be used.
     #[error("cannot use a socket: {0}")]
-    Socket(#[from] std::io::Error),
+    Socket(#[from] io::Error),
     /// A key can't be used.
     #[error(transparent)]
     Seal(#[from] SealError),
@@ -100,6 +104,25 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Returns the error in words. For a refusal of the system, it adds what the operator can do.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
+        let refusal = causes.find_map(|cause| cause.downcast_ref::<io::Error>());
+        let mend = match refusal.map(io::Error::kind) {
+            Some(io::ErrorKind::ReadOnlyFilesystem) => {
+                "; mount the disk for writing, or replace the node"
+            }
+            Some(io::ErrorKind::StorageFull) => "; make room on the disk",
+            Some(io::ErrorKind::PermissionDenied) => "; give it to the user that runs the node",
+            Some(io::ErrorKind::AddrInUse) => {
+                "; stop the process that has the port, or choose another"
+            }
+            _ => "",
+        };
+        format!("{self}{mend}")
+    }
+
     /// The kind of failure.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {

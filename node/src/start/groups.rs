@@ -3,17 +3,16 @@
 //! A node that lost acknowledged entries or votes moves its log and state aside, and joins under a new Raft id. Leaders
 //! replace the old member with the new one, one step at a time.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::token::TokenVerifier;
-use bailiwick_net::{Mesh, ProcessIdentity, TaskSupervisor, TrustBundle, VerifiedPeer};
+use bailiwick_net::{Mesh, ProcessIdentity, TaskSupervisor};
+use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::Hello;
 use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
@@ -23,28 +22,31 @@ use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Raft};
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
+use prometheus_client::metrics::histogram::Histogram;
 
 use super::assemble::{NodeComponents, ServiceKeys};
 use super::error::StartError;
 use crate::authority::{MessageGate, ProofCheckingMachine, RefusalCounters};
 use crate::catalog::{CatalogMachine, ItemCatalog};
 use crate::cluster::{
-    PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
+    HelloBuilder, PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup,
+    RaftGroups,
 };
 use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
-use crate::crypto::keys::{DomainKeys, receipt_public_key};
+use crate::crypto::keys::receipt_public_key;
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
+use crate::operations::LocalMachine;
 use crate::users::{self, ClockMonitor, ItemPopularity, RowCipher, UsersMachine};
 
 /// The addresses that a node announces to peers and routers.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct AdvertisedAddresses {
     /// The address for peers.
-    pub peers: SocketAddr,
+    pub peers: HostAddress,
     /// The address for routers.
-    pub edge: SocketAddr,
+    pub edge: HostAddress,
 }
 
 /// The running Raft groups of a node and the store that they share.
@@ -52,7 +54,8 @@ pub(super) struct RunningGroups {
     pub(super) groups: RaftGroups,
     pub(super) store: StateStore,
     pub(super) offload: BlockingExecutor,
-    pub(super) hello_builder: Arc<dyn Fn() -> Hello + Send + Sync>,
+    pub(super) hello_builder: HelloBuilder,
+    pub(super) sync_seconds: Histogram,
     pub(super) rpc_handler: Arc<PeerRpcHandler>,
     /// The newest log version that this node applies.
     pub(super) log_version: LogVersion,
@@ -81,11 +84,11 @@ impl RunningGroups {
 pub(super) struct StartContext<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) identity: &'a ProcessIdentity,
-    pub(super) bundle: &'a TrustBundle,
+    pub(super) machine: Arc<LocalMachine>,
     pub(super) mesh: Arc<Mesh>,
     pub(super) signer: Arc<DomainSigner>,
     pub(super) tasks: &'a TaskSupervisor,
-    pub(super) addresses: AdvertisedAddresses,
+    pub(super) addresses: &'a AdvertisedAddresses,
     pub(super) environment: &'a Environment,
 }
 
@@ -93,6 +96,7 @@ pub(super) struct StartContext<'a> {
 struct NodeStorage {
     dir: DataDir,
     store: StateStore,
+    sync_seconds: Histogram,
 }
 
 /// A group before its Raft runs.
@@ -107,7 +111,7 @@ pub(super) struct DerivedViews {
     pub(super) control: Arc<ControlState>,
     pub(super) catalog: Arc<ItemCatalog>,
     pub(super) refusals: Arc<RefusalCounters>,
-    gate: Arc<MessageGate>,
+    pub(super) gate: Arc<MessageGate>,
     pub(super) users: Vec<(Arc<RowCipher>, Arc<ItemPopularity>)>,
 }
 
@@ -147,26 +151,22 @@ impl StartContext<'_> {
     /// Opens the log and the state, and starts the groups.
     pub(super) async fn open_groups(
         &self,
-        keys: DomainKeys,
-        cluster_key: &SecretKey,
+        keys: ServiceKeys<'_>,
         verifier: TokenVerifier,
     ) -> Result<(NodeComponents, RunningGroups), StartError> {
-        self.check_keys(&keys)?;
-        let ring: Arc<dyn KeyRing> = Arc::new(keys.kek_ring);
+        self.check_keys(keys.receipt_seed)?;
+        let ring: Arc<dyn KeyRing> = self.machine.key_ring.clone();
         let derived = self.build_views(&ring)?;
         let (disk, opened) = self.open_storage(&derived).await?;
         let statuses = Arc::new(PeerStatuses::default());
-        let hello = self.hello_builder(&disk, &opened, Arc::clone(&derived.control));
-        let incoming = self.build_rpc_handler(&derived.gate, &statuses, Arc::clone(&hello));
+        let readers = opened.iter().map(|group| (group.id.to_string(), group.machine.reader()));
+        let hello =
+            self.build_hello(disk.dir.raft_id(), readers.collect(), Arc::clone(&derived.control));
+        let incoming = self.build_rpc_handler(&derived, &statuses, Arc::clone(&hello));
         self.mesh.serve(incoming.clone());
         let groups = self.start_groups(&disk, &derived, opened, &statuses).await?;
         // From here on, the handler accepts Raft messages.
         let _ = incoming.groups.set(Arc::new(groups.clone()));
-        let keys = ServiceKeys {
-            domain_secret: keys.domain_secret,
-            receipt_seed: &keys.receipt_seed,
-            cluster_key,
-        };
         let components = self.build_components(keys, verifier, derived, &groups, statuses)?;
         let offload = self.environment.offload;
         let running = RunningGroups {
@@ -174,6 +174,7 @@ impl StartContext<'_> {
             store: disk.store,
             offload,
             hello_builder: hello,
+            sync_seconds: disk.sync_seconds,
             rpc_handler: incoming,
             log_version: self.environment.log_version,
         };
@@ -182,11 +183,12 @@ impl StartContext<'_> {
 
     /// Checks that the keys belong to the domain in the certificate, whatever the configuration says. With another
     /// domain's keys, this node would seal its users' data so that the other domain can read it.
-    fn check_keys(&self, keys: &DomainKeys) -> Result<(), StartError> {
+    fn check_keys(&self, receipt_seed: &SecretKey) -> Result<(), StartError> {
         let domain = &self.identity.domain;
-        let trust = self.bundle.domains.get(domain);
+        let bundle = self.machine.trust.current();
+        let trust = bundle.domains.get(domain);
         let trust = trust.ok_or_else(|| StartError::UnknownDomain(domain.to_string()))?;
-        match receipt_public_key(&keys.receipt_seed)? == trust.receipt_key {
+        match receipt_public_key(receipt_seed)? == trust.receipt_key {
             true => Ok(()),
             false => Err(StartError::WrongKeys {
                 keys: self.config.keys_dir.clone(),
@@ -210,8 +212,12 @@ impl StartContext<'_> {
         });
         let (control, refusals) = (Arc::default(), Arc::default());
         let clock = Arc::clone(&self.environment.clock);
-        let gate =
-            MessageGate::new(self.bundle, Arc::clone(&control), Arc::clone(&refusals), clock);
+        let gate = MessageGate::new(
+            self.machine.trust.clone(),
+            Arc::clone(&control),
+            Arc::clone(&refusals),
+            clock,
+        );
         Ok(DerivedViews {
             control,
             refusals,
@@ -290,7 +296,11 @@ impl StartContext<'_> {
                 .into_iter()
                 .map(|(id, machine)| open_group(&log, &store, (id, machine), log_version, offload))
                 .collect();
-            Ok::<_, StartError>((NodeStorage { dir, store }, log, opened?))
+            Ok::<_, StartError>((
+                NodeStorage { dir, store, sync_seconds: log.sync_seconds() },
+                log,
+                opened?,
+            ))
         });
         let (disk, log, opened) = opened.await.map_err(StartError::Socket)??;
         if let LogDriver::Simulated(pace) = &self.environment.log_driver {
@@ -328,56 +338,6 @@ impl StartContext<'_> {
             groups.push(Arc::new(RaftGroup::new(id, raft, machine, mesh, check, clock)));
         }
         Ok(RaftGroups::new(groups))
-    }
-
-    fn hello_builder(
-        &self,
-        disk: &NodeStorage,
-        opened: &[OpenedGroup],
-        control: Arc<ControlState>,
-    ) -> Arc<dyn Fn() -> Hello + Send + Sync> {
-        let raft_id = disk.dir.raft_id();
-        let (addresses, clock) = (self.addresses, Arc::clone(&self.environment.clock));
-        let log_version = self.environment.log_version;
-        let readers: Vec<_> =
-            opened.iter().map(|group| (group.id.to_string(), group.machine.reader())).collect();
-        Arc::new(move || Hello {
-            format: 1,
-            raft_id,
-            peer_address: addresses.peers.to_string(),
-            edge_address: addresses.edge.to_string(),
-            groups: readers
-                .iter()
-                .filter(|(_, reader)| reader.applied_state().last_applied.is_some())
-                .map(|(id, _)| id.clone())
-                .collect(),
-            clock_ms: clock().0,
-            cluster_version: log_version.number(),
-            ledger: Some(control.view().ledger.head()),
-        })
-    }
-
-    fn build_rpc_handler(
-        &self,
-        gate: &Arc<MessageGate>,
-        statuses: &Arc<PeerStatuses>,
-        hello: Arc<dyn Fn() -> Hello + Send + Sync>,
-    ) -> Arc<PeerRpcHandler> {
-        let (statuses, mesh) = (Arc::clone(statuses), Arc::clone(&self.mesh));
-        let clock = Arc::clone(&self.environment.clock);
-        Arc::new(PeerRpcHandler {
-            groups: OnceLock::new(),
-            services: OnceLock::new(),
-            gate: Arc::clone(gate),
-            hello_builder: Box::new(move || hello()),
-            on_hello: Box::new(move |peer: &VerifiedPeer, received: Hello| {
-                // The certificate proves the peer's identity. The peer itself may name its address.
-                if let Ok(address) = received.peer_address.parse() {
-                    mesh.peer_directory().set_node(&peer.node_id(), address);
-                }
-                statuses.record_hello(peer.identity().to_node_location(), received, clock());
-            }),
-        })
     }
 }
 

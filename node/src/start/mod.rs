@@ -5,7 +5,9 @@
 
 mod admin;
 mod assemble;
+mod edge;
 mod error;
+mod greeting;
 mod groups;
 mod pack_files;
 mod registration;
@@ -16,36 +18,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_ledger::{DomainSigner, SigningKey};
-use bailiwick_net::grpc::{AcceptLimits, accept_connections};
+use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
-use bailiwick_net::tls::{ALPN_GRPC, PeerVerifier};
 use bailiwick_net::token::TokenVerifier;
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{
-    ExpectedPeer, Mesh, MeshConfig, ProcessIdentity, ProcessRole, TaskSupervisor, TlsCredentials,
-    TrustBundle,
+    Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TaskSupervisor, TrustBundle,
 };
+use futures::future::join_all;
 use tokio::net::TcpListener;
-use tonic::transport::Server;
 
+pub use admin::explain_start_failure;
 pub use assemble::NodeComponents;
 pub use error::StartError;
 pub use groups::AdvertisedAddresses;
 
 use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
-use crate::crypto::keys;
+use crate::crypto::{KeyRing as _, keys};
 use crate::environment::Environment;
 pub use crate::environment::system_clock;
+use crate::operations::LocalMachine;
 use crate::service::{NodeServices, PeerCallHandler};
 use admin::AdminServer;
+use assemble::ServiceKeys;
 use groups::RunningGroups;
 use registration::NodeRegistration;
-
-/// Bytes of a request's metadata, which holds the user's token.
-const HEADER_BYTES_MAX: u32 = 64 << 10;
-/// The interval of pings to routers. Without them, the connection of a machine that vanished would stay for ever.
-const ROUTER_PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tasks that a crash ends get no time.
 const CRASH_TIMEOUT: Duration = Duration::from_millis(1);
@@ -69,6 +67,8 @@ pub struct NodeParts<'a> {
     pub identity: ProcessIdentity,
     /// The certificate authorities that it trusts.
     pub bundle: &'a TrustBundle,
+    /// Its certificates, which follow their files. A simulated node has none, and its trust never changes.
+    pub certificates: Option<Arc<ProcessCertificates>>,
     /// The keys whose tokens it accepts.
     pub verifier: TokenVerifier,
     /// Carries what it says to its peers.
@@ -93,28 +93,48 @@ impl NodeCore {
     /// # Errors
     /// [`StartError`] when the data directory or a key can't be used.
     pub async fn open(parts: NodeParts<'_>, tasks: TaskSupervisor) -> Result<Self, StartError> {
-        let NodeParts { config, identity, bundle, verifier, transport, addresses, environment } =
-            parts;
+        let NodeParts {
+            config,
+            identity,
+            bundle,
+            certificates,
+            verifier,
+            transport,
+            addresses,
+            environment,
+        } = parts;
         let mesh_config = MeshConfig { seed: environment.jitter_seed, ..MeshConfig::default() };
         let mesh = Arc::new(Mesh::new(identity.clone(), transport, &tasks, mesh_config));
         let entropy = Box::new(Arc::clone(&environment.entropy));
-        let domain_keys = keys::open_with_entropy(&config.keys_dir, &config.data_dir, entropy)?;
+        let epochs = config.key_folder().read_epochs().await?;
+        let domain_keys =
+            keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
         let key = SigningKey::from_seed(domain_keys.receipt_seed.expose_secret());
+        let ring = Arc::new(domain_keys.kek_ring);
+        // Which newer epochs all peers have, their hellos will tell.
+        ring.use_epoch(ring.oldest_epoch());
+        let trust = certificates
+            .as_ref()
+            .map_or_else(|| SharedTrust::new(bundle.clone()), |own| own.verifier.trust().clone());
         let opening = groups::StartContext {
             config,
             identity: &identity,
-            bundle,
+            machine: Arc::new(LocalMachine::new(config, (ring, &cluster_key), trust, certificates)),
             mesh,
             signer: Arc::new(DomainSigner::new(identity.domain.clone(), key)),
             tasks: &tasks,
-            addresses,
+            addresses: &addresses,
             environment: &environment,
         };
-        let (components, running) =
-            opening.open_groups(domain_keys, &cluster_key, verifier).await?;
+        let keys = ServiceKeys {
+            domain_secret: domain_keys.domain_secret,
+            receipt_seed: &domain_keys.receipt_seed,
+            cluster_key: &cluster_key,
+        };
+        let (components, running) = opening.open_groups(keys, verifier).await?;
         let services = Arc::new(components.build_services(config, environment.offload));
         let peer_calls = PeerCallHandler {
             users: Arc::clone(&services.users),
@@ -127,7 +147,7 @@ impl NodeCore {
         // Until here, peers that call get an answer to call again later.
         let _ = running.rpc_handler.services.set(Arc::new(peer_calls));
         let core = Self { components: Arc::new(components), services, running, tasks };
-        core.start_tasks(config, addresses, registration);
+        core.start_tasks(config, &addresses, registration);
         Ok(core)
     }
 
@@ -157,35 +177,18 @@ impl NodeCore {
         self.components.mesh.shutdown(CRASH_TIMEOUT).await;
     }
 
-    /// Stops within about `grace`, in order: groups, peers, background work, stores.
+    /// Stops within about `grace`, in order: leadership, groups, peers, background work, stores.
     pub async fn stop(&self, grace: Duration) {
         let name = &self.components.context.identity.name;
         tracing::info!(node = %name, "stopping: groups");
-        self.running.stop(grace / 3).await;
-        self.components.mesh.shutdown(grace / 3).await;
-        self.tasks.shutdown(grace / 3).await;
+        let view = self.components.control.view();
+        let handovers =
+            self.groups().iter().map(|group| group.hand_over(|heir| !view.should_rest(heir)));
+        let _ = tokio::time::timeout(grace / 4, join_all(Vec::from_iter(handovers))).await;
+        self.running.stop(grace / 4).await;
+        self.components.mesh.shutdown(grace / 4).await;
+        self.tasks.shutdown(grace / 4).await;
         self.running.flush_store().await;
-    }
-}
-
-/// The identity of this process, and the keys it trusts.
-struct NodeCredentials {
-    credentials: Arc<TlsCredentials>,
-    identity: ProcessIdentity,
-    bundle: TrustBundle,
-    peer_verifier: Arc<PeerVerifier>,
-}
-
-impl NodeCredentials {
-    fn load(config: &NodeConfig) -> Result<Self, StartError> {
-        let own = Arc::new(TlsCredentials::load(&config.credentials_dir)?);
-        let identity = own.identity().clone();
-        if identity.role != ProcessRole::Node {
-            return Err(StartError::WrongRole);
-        }
-        let bundle = TrustBundle::load(&config.trust_dir)?;
-        let judge = PeerVerifier::new(&bundle)?;
-        Ok(Self { credentials: own, identity, bundle, peer_verifier: judge })
     }
 }
 
@@ -199,35 +202,42 @@ impl Node {
     /// # Errors
     /// [`StartError`] when a file, a port, the data directory or a key can't be used.
     pub async fn start(config: NodeConfig, tasks: &TaskSupervisor) -> Result<Self, StartError> {
-        let papers = NodeCredentials::load(&config)?;
-        let tasks = tasks.child(papers.identity.name.as_str());
+        let certificates =
+            Arc::new(ProcessCertificates::load(&config.credentials_dir, &config.trust_dir)?);
+        let identity = certificates.credentials.identity().clone();
+        if identity.role != ProcessRole::Node {
+            return Err(StartError::WrongRole);
+        }
+        let tasks = tasks.child(identity.name.as_str());
         let services = tasks.child("services");
         let (edge, admin) =
             (bind_listener(config.listen_edge).await?, bind_listener(config.listen_admin).await?);
         let (edge_address, admin_address) = (edge.local_addr()?, admin.local_addr()?);
         let transport = QuicTransport::bind(
             config.listen_peers,
-            papers.peer_verifier.clone(),
-            papers.credentials.clone(),
+            certificates.verifier.clone(),
+            certificates.credentials.clone(),
             &QuicConfig::default(),
         )?;
         let addresses = AdvertisedAddresses {
-            peers: config.advertise_peers.unwrap_or(transport.local_addr()?),
-            edge: config.advertise_edge.unwrap_or(edge_address),
+            peers: config.advertise_peers.clone().unwrap_or(transport.local_addr()?.into()),
+            edge: config.advertise_edge.clone().unwrap_or(edge_address.into()),
         };
         let parts = NodeParts {
             config: &config,
-            identity: papers.identity.clone(),
-            bundle: &papers.bundle,
+            identity,
+            bundle: &certificates.verifier.trust().current(),
+            certificates: Some(Arc::clone(&certificates)),
             verifier: TokenVerifier::open(config.tokens.clone())?,
             transport: Arc::new(transport),
             addresses,
             environment: Environment::from_system(),
         };
         let body = NodeCore::open(parts, tasks).await?;
-        serve_routers(&papers, edge, body.services(), &services)?;
-        let cluster = Arc::clone(&body.services().cluster);
-        AdminServer::new(Arc::clone(body.components()), cluster).serve(admin, &services)?;
+        // The port for routers opens with the revocations that the node has on disk.
+        certificates.verifier.add_revocations(body.components.control.view().ledger.revocations());
+        edge::serve_edge(&certificates, edge, body.services(), &services)?;
+        AdminServer::new(&body).serve(admin, &services)?;
         Ok(Self { core: body, services, edge_address, admin_address })
     }
 
@@ -251,28 +261,4 @@ impl Node {
         self.core.stop(grace * 3 / 4).await;
         tracing::info!(node = %name, "stopped");
     }
-}
-
-fn serve_routers(
-    credentials: &NodeCredentials,
-    listener: TcpListener,
-    services: &NodeServices,
-    tasks: &TaskSupervisor,
-) -> Result<(), StartError> {
-    let routers = ExpectedPeer::Role(ProcessRole::Router);
-    let NodeCredentials { peer_verifier, credentials, .. } = credentials;
-    let tls = peer_verifier.server_config(credentials, routers, ALPN_GRPC)?;
-    let connections = accept_connections(listener, tls, AcceptLimits::default(), tasks);
-    let (routes, stop) = (services.build_routes(), tasks.cancellation_token());
-    tasks.spawn("edge", async move {
-        let server = Server::builder()
-            .http2_max_header_list_size(HEADER_BYTES_MAX)
-            .http2_keepalive_interval(Some(ROUTER_PING_INTERVAL))
-            .add_routes(routes);
-        let stopped = stop.cancelled_owned();
-        if let Err(error) = server.serve_with_incoming_shutdown(connections, stopped).await {
-            tracing::error!(%error, "the port for routers ended");
-        }
-    });
-    Ok(())
 }

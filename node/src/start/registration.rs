@@ -85,7 +85,7 @@ impl NodeRegistration {
     pub(super) fn run(
         self,
         core: &NodeCore,
-        addresses: AdvertisedAddresses,
+        addresses: &AdvertisedAddresses,
     ) -> impl Future<Output = ()> + use<> {
         let (parts, identity) = (Arc::clone(&core.components), &core.components.context.identity);
         let node = RegisterNode {

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::TaskSupervisor;
-use bailiwick_raft::mutant::{Mutant, is_planted};
-use bailiwick_raft::types::{GroupMember, LogVersion};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_raft::types::GroupMember;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
+use tokio::time::{MissedTickBehavior, interval};
 
 use super::NodeCore;
 use super::assemble::NodeComponents;
 use super::groups::AdvertisedAddresses;
 use super::registration::NodeRegistration;
 use crate::cluster::{
-    RaftGroup, SeedList, SeedPeer, bootstrap_group, reconcile_membership, run_hello_loop,
+    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop, run_pulse,
 };
 use crate::config::NodeConfig;
 use crate::control::NodeRecord;
@@ -25,14 +25,9 @@ use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
 use crate::learning::{coordinate_training, maintain_item_neighbors, supervise_models};
 use crate::models::maintain_served_model;
+use crate::operations::{agree_on_epoch, follow_key_files};
 use crate::service::{ErasureService, EventService};
 
-/// The interval at which a users replica confirms that it is up to date: well inside consent's second.
-const USERS_REFRESH_INTERVAL: Duration = Duration::from_millis(400);
-/// How often the wide groups' replicas do.
-const GLOBAL_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// Confirming may take this long.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the buffer is looked after.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(500);
 /// How often other domains are told of erasures that they have yet to hear of.
@@ -45,12 +40,14 @@ impl NodeCore {
     pub(super) fn start_tasks(
         &self,
         config: &NodeConfig,
-        addresses: AdvertisedAddresses,
+        addresses: &AdvertisedAddresses,
         registration: NodeRegistration,
     ) {
         let Self { components: parts, services, running, tasks } = self;
-        let own =
-            SeedPeer { name: parts.context.identity.name.clone(), peer_address: addresses.peers };
+        let own = SeedPeer {
+            name: parts.context.identity.name.clone(),
+            peer_address: addresses.peers.clone(),
+        };
         let seeds = Arc::new(SeedList::new(&config.seeds, &own, Arc::clone(&parts.peer_statuses)));
         let (hello, clock) = (Arc::clone(&running.hello_builder), Arc::clone(&parts.context.clock));
         tasks.spawn_cancellable(
@@ -65,9 +62,8 @@ impl NodeCore {
             Arc::clone(&parts.context.clock),
         );
         tasks.spawn_cancellable("hello", greeting);
-        for group in running.groups.iter() {
-            start_group_tasks(&seeds, parts, (group, running.log_version), tasks);
-        }
+        self.start_group_tasks(config, seeds);
+        self.start_upkeep_tasks();
         tasks.spawn_cancellable("register", registration.run(self, addresses));
         tasks.spawn_cancellable("law", Arc::clone(&services.law.rollout).run());
         let (policy, domain) = (Arc::clone(&parts.context.policy), parts.context.domain().clone());
@@ -91,33 +87,49 @@ impl NodeCore {
         let index_sync = Arc::clone(&parts.index_sync);
         tasks.spawn_cancellable("index", maintain_index(index_sync, tasks.clone()));
     }
-}
 
-fn start_group_tasks(
-    seeds: &Arc<SeedList>,
-    parts: &NodeComponents,
-    (group, log_version): (&Arc<RaftGroup>, LogVersion),
-    tasks: &TaskSupervisor,
-) {
-    let id = group.id().clone();
-    let own = GroupMember::new(parts.context.identity.to_node_location(), log_version);
-    let founding = bootstrap_group(
-        Arc::clone(group),
-        own.clone(),
-        Arc::clone(seeds),
-        Arc::clone(&parts.peer_statuses),
-    );
-    tasks.spawn_cancellable(format!("begin {id}"), founding);
-    let members = reconcile_membership(
-        Arc::clone(group),
-        Arc::clone(&parts.control),
-        Arc::clone(&parts.peer_statuses),
-        own,
-    );
-    tasks.spawn_cancellable(format!("members of {id}"), members);
-    tasks.spawn_cancellable(format!("freshness of {id}"), maintain_freshness(Arc::clone(group)));
-    let watch = escalate_raft_failure(Arc::clone(group), tasks.clone());
-    tasks.spawn_cancellable(format!("watch {id}"), watch);
+    fn start_group_tasks(&self, config: &NodeConfig, seeds: Arc<SeedList>) {
+        let Self { components: parts, running, tasks, .. } = self;
+        let own = GroupMember::new(parts.context.identity.to_node_location(), running.log_version);
+        let (permit, statuses) =
+            (config.cluster.founding_permit.clone(), || Arc::clone(&parts.peer_statuses));
+        tasks.spawn_cancellable(
+            "founding",
+            found_groups(running.groups.clone(), own.clone(), permit, seeds, statuses()),
+        );
+        let keeper = Arc::new(MembershipKeeper {
+            control: Arc::clone(&parts.control),
+            statuses: statuses(),
+            own,
+            upgrade: Arc::clone(&parts.machine.upgrade),
+            absence_max: config.cluster.absence_max,
+            started_at: parts.machine.started_at,
+        });
+        for group in running.groups.iter() {
+            let (id, group) = (group.id(), || Arc::clone(group));
+            tasks.spawn_cancellable(format!("members of {id}"), Arc::clone(&keeper).run(group()));
+            tasks
+                .spawn_cancellable(format!("pulse of {id}"), run_pulse(group(), keeper.started_at));
+            tasks.spawn_cancellable(
+                format!("watch {id}"),
+                escalate_raft_failure(group(), tasks.clone()),
+            );
+        }
+    }
+
+    fn start_upkeep_tasks(&self) {
+        let Self { components: parts, services, tasks, .. } = self;
+        let machine = || Arc::clone(&parts.machine);
+        tasks.spawn_cancellable("warm-up", Arc::clone(&services.cluster).warm_up());
+        tasks.spawn_cancellable("problems", Arc::clone(&services.cluster).log_problems());
+        tasks.spawn_cancellable("epochs", agree_on_epoch(Arc::clone(&services.cluster)));
+        let Some(certificates) = parts.machine.certificates.clone() else { return };
+        tasks.spawn_cancellable("certificates", certificates.maintain());
+        tasks.spawn_cancellable("revocations", Arc::clone(&services.operator).follow_ledger());
+        tasks.spawn_cancellable("issuer", Arc::clone(&services.operator).maintain_issuer());
+        tasks.spawn_cancellable("key files", follow_key_files(machine()));
+        tasks.spawn_cancellable("names", machine().check_names(Arc::clone(&parts.control)));
+    }
 }
 
 /// A storage error or a panic in Raft ends the process: restarting in place would go on from a state
@@ -140,31 +152,9 @@ async fn escalate_raft_failure(group: Arc<RaftGroup>, tasks: TaskSupervisor) {
     }
 }
 
-async fn maintain_freshness(group: Arc<RaftGroup>) {
-    let every = match group.id().pinned_to() {
-        Some(_) => USERS_REFRESH_INTERVAL,
-        None => GLOBAL_REFRESH_INTERVAL,
-    };
-    // Nodes that start together would ask together for ever, and hold up requests each time. Raft ids are random.
-    let name_sum: u64 = group.id().to_string().bytes().map(u64::from).sum();
-    let phase = (group.raft().node_id() % 100 + name_sum * 37) % 100;
-    let start = Instant::now() + every * u32::try_from(phase).unwrap_or_default() / 100;
-    let mut ticks = interval_at(start, every);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    loop {
-        ticks.tick().await;
-        if let Err(error) = group.read_barrier(REFRESH_TIMEOUT).await {
-            tracing::debug!(group = %group.id(), %error, "not confirmed");
-            if is_planted(Mutant::GiveUp) {
-                return;
-            }
-        }
-    }
-}
-
 async fn maintain_event_buffer(events: Arc<EventService>) {
     let mut ticks = interval(FLUSH_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
         events.flush_buffer().await;
@@ -173,7 +163,7 @@ async fn maintain_event_buffer(events: Arc<EventService>) {
 
 async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
     let mut ticks = interval(ERASURE_RETRY_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
         erasures.run_slice_erasures().await;
@@ -194,9 +184,47 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
                 None => parts.mesh.peer_directory().get(name).is_none(),
             };
             if fresh && *name != parts.context.identity.node_id() {
-                parts.mesh.peer_directory().set_node(name, record.peer_address);
+                parts.mesh.peer_directory().set_node(name, record.peer_address.clone());
             }
         }
         known = view.nodes.clone();
+        if known.is_empty() {
+            borrow_peer_addresses(&parts);
+        }
+        // A removed node may still have to vote for its own leave.
+        let is_member = |node: &NodeId| {
+            parts.groups.iter().any(|group| {
+                let members = Arc::clone(
+                    &group.raft().metrics().borrow_watched().committed_membership_config,
+                );
+                members.membership().nodes().any(|(_, member)| member.node_id() == *node)
+            })
+        };
+        for node in parts.mesh.peer_directory().node_ids() {
+            let is_removed = !view.nodes.contains_key(&node) && view.should_rest(&node);
+            let has_returned = parts.peer_statuses.read_hello(&node, |hello, _| {
+                view.ledger.retired_ids(&node).all(|id| id != hello.raft_id)
+            });
+            if is_removed && has_returned != Some(true) && !is_member(&node) {
+                parts.mesh.peer_directory().remove(&node);
+                parts.peer_statuses.forget(&node);
+            }
+        }
+    }
+}
+
+/// Fills the address book of a node without a registry from its peers' hellos. Only a leader can let it in.
+fn borrow_peer_addresses(parts: &NodeComponents) {
+    let (directory, own) = (parts.mesh.peer_directory(), parts.context.identity.node_id());
+    for (_, hello, _) in parts.peer_statuses.latest_hellos().into_values() {
+        for (node, address) in &hello.peer_addresses {
+            if let (Ok(node), Ok(address)) =
+                (node.parse::<NodeId>(), address.parse::<HostAddress>())
+                && node != own
+                && directory.get(&node).is_none()
+            {
+                directory.set_node(&node, address);
+            }
+        }
     }
 }

@@ -160,7 +160,7 @@ impl TestCluster {
         let others = NODES.iter().filter(|(other, _)| *other != name);
         let seed = |(other, _): &(&str, &str)| SeedPeer {
             name: (self.naming)(other).parse::<NodeName>().unwrap(),
-            peer_address: address(place(other), 7000),
+            peer_address: address(place(other), 7000).into(),
         };
         NodeConfig {
             data_dir: self.data_dir(name),
@@ -184,6 +184,7 @@ impl TestCluster {
             log_segment_bytes: 1 << 20,
             learning: LearningSettings { schedule: self.schedule, ..LearningSettings::default() },
             ranking: RankingConfig::default(),
+            cluster: Default::default(),
         }
     }
 
@@ -204,13 +205,16 @@ impl TestCluster {
         let passport = SimIdentity::with_own_ca(identity.clone());
         let accepts = ExpectedPeer::Role(ProcessRole::Node);
         let transport = self.net.bind_transport(config.listen_peers, passport, accepts).unwrap();
-        let addresses =
-            AdvertisedAddresses { peers: config.listen_peers, edge: config.listen_edge };
+        let addresses = AdvertisedAddresses {
+            peers: config.listen_peers.into(),
+            edge: config.listen_edge.into(),
+        };
         let tasks = TaskSupervisor::new();
         let parts = NodeParts {
             config: &config,
             identity,
             bundle: &self.bundle,
+            certificates: None,
             verifier: TokenVerifier::open(self.tokens.clone()).unwrap(),
             transport: Arc::new(transport),
             addresses,

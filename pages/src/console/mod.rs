@@ -3,6 +3,7 @@
 //! The pages only show. A form with `data-sign` names an action; the browser's script builds the statement and signs it.
 
 mod change;
+mod cluster;
 mod entrance;
 mod frame;
 mod law;
@@ -19,6 +20,7 @@ pub use change::effect::render_effect;
 pub use change::keys::render_keys;
 pub use change::log::render_log;
 pub use change::suspensions::render_suspensions;
+pub use cluster::render_cluster;
 pub use entrance::{render_login, render_staff_choice};
 pub use law::pack::render_pack;
 pub use law::places::render_places;

@@ -3,6 +3,7 @@
 //! ```text
 //! meta          version, cluster, node, Raft id, directory id: written once
 //! lock          held by the process that has the directory open
+//! finalized     the log version up to which an operator has finalized upgrades
 //! log/          the write-ahead log, which is the truth
 //! state/        sled, which can be rebuilt
 //! checkpoint    the position of state/ when it was last durable
@@ -40,7 +41,9 @@ const UNFINISHED_MOVE: &str = "lost.part";
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum DataDirError {
     /// A newer build created the directory.
-    #[error("{path} has layout version {found}, this build opens up to {LAYOUT_VERSION}")]
+    #[error(
+        "{path} has layout version {found}, this build opens up to {LAYOUT_VERSION}: install the newer release again"
+    )]
     NewerVersion {
         /// The directory.
         path: PathBuf,
@@ -48,7 +51,9 @@ pub enum DataDirError {
         found: u32,
     },
     /// The directory belongs to another cluster or node.
-    #[error("{path} belongs to {found_what} {found}, not to {wanted}")]
+    #[error(
+        "{path} belongs to {found_what} {found}, not to {wanted}: name this node's own folder, or an empty one"
+    )]
     WrongOwner {
         /// The directory.
         path: PathBuf,
@@ -60,13 +65,15 @@ pub enum DataDirError {
         wanted: String,
     },
     /// Another process has it open.
-    #[error("{path} is in use by another process")]
+    #[error("{path} is in use by another process: stop that one first")]
     InUse {
         /// The directory.
         path: PathBuf,
     },
     /// The directory holds data but does not name its owner.
-    #[error("{path} holds a log but no meta file: it is not a whole data directory")]
+    #[error(
+        "{path} holds a log but no meta file: it is not a whole data directory, so start with an empty one"
+    )]
     MissingMeta {
         /// The directory.
         path: PathBuf,
@@ -130,19 +137,25 @@ impl DataDir {
         let meta = path.join("meta");
         // An earlier process may have been killed before the file's name was durable.
         sync_parent(&meta)?;
-        let form = match read_checked(&meta)? {
-            Some(body) => MetaForm::decode(body.as_slice()).map_err(|e| StoreError::Damaged {
-                what: meta.display().to_string(),
-                why: e.to_string(),
-            })?,
-            None => create_meta(path, cluster, node)?,
-        };
+        let form = read_meta(&meta)?.map_or_else(|| create_meta(path, cluster, node), Ok)?;
         check_meta(path, &form, cluster, node)?;
         let id = form.directory.as_slice().try_into().map_err(|_| StoreError::Damaged {
             what: meta.display().to_string(),
             why: "the directory id is not 16 bytes long".to_owned(),
         })?;
         Ok(Self { path: path.to_owned(), raft_id: form.raft_id, id, _lock: Arc::new(lock) })
+    }
+
+    /// Checks that [`DataDir::open`] would accept the directory's owner and version. It changes nothing.
+    ///
+    /// # Errors
+    /// As [`DataDir::open`].
+    pub fn check_owner(
+        path: &Path,
+        cluster: &ClusterName,
+        node: &NodeName,
+    ) -> Result<(), DataDirError> {
+        read_meta(&path.join("meta"))?.map_or(Ok(()), |form| check_meta(path, &form, cluster, node))
     }
 
     /// Returns the directory's path.
@@ -236,6 +249,12 @@ fn lock_directory(path: &Path) -> Result<File, DataDirError> {
         Err(TryLockError::WouldBlock) => Err(DataDirError::InUse { path: path.to_owned() }),
         Err(TryLockError::Error(error)) => Err(StoreError::io("lock", &name)(error).into()),
     }
+}
+
+fn read_meta(file: &Path) -> Result<Option<MetaForm>, StoreError> {
+    let damaged = |why| StoreError::Damaged { what: file.display().to_string(), why };
+    let form = read_checked(file)?.map(|body| MetaForm::decode(body.as_slice()));
+    form.transpose().map_err(|error| damaged(error.to_string()))
 }
 
 fn create_meta(

@@ -26,8 +26,10 @@ impl LogVersion {
     pub const FOURTH: Self = Self(4);
     /// Adds learning circles: each domain has its own run, models and privacy ledger.
     pub const FIFTH: Self = Self(5);
+    /// Adds host names, and statements about machines: drained and removed nodes, invitations, revocations.
+    pub const SIXTH: Self = Self(6);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::FIFTH;
+    pub const NEWEST: Self = Self::SIXTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

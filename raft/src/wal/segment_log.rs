@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::disk::FileSystem;
@@ -75,6 +76,7 @@ impl std::fmt::Debug for LogEntry {
 #[derive(Clone)]
 pub struct WriteAheadLog {
     shared: Arc<SharedLog>,
+    sync_seconds: Histogram,
     _closer: Arc<CloseGuard>,
 }
 
@@ -111,10 +113,17 @@ impl WriteAheadLog {
         let replayed = replay::replay_segments(&*disk, directory, &id, options.cache_bytes)?;
         let writer =
             SegmentWriter::new(disk, directory.into(), id, options.segment_bytes, &replayed)?;
+        let sync_seconds = writer.sync_seconds.clone();
         let shared =
             SharedLog::new(replayed, writer, options.writer, bytes_to_units(options.queue_bytes));
         let closer = CloseGuard::start(shared.clone(), directory)?;
-        Ok(Self { _closer: Arc::new(closer), shared })
+        Ok(Self { _closer: Arc::new(closer), shared, sync_seconds })
+    }
+
+    /// Returns the times that the log's syncs take. Clones share the values.
+    #[must_use]
+    pub fn sync_seconds(&self) -> Histogram {
+        self.sync_seconds.clone()
     }
 
     /// Waits until something is queued, under [`WriterMode::Manual`].

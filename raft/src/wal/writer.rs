@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
+
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use super::disk::FileSystem;
 use super::error::LogError;
@@ -33,6 +36,8 @@ pub(crate) struct SegmentWriter {
     pub(crate) sealed: BTreeMap<u64, (SegmentFile, u64)>,
     /// The state of each group besides its entries, as it is on disk.
     hard_states: BTreeMap<Arc<str>, HardState>,
+    /// The time that each sync took.
+    pub(crate) sync_seconds: Histogram,
 }
 
 impl SegmentWriter {
@@ -65,6 +70,7 @@ impl SegmentWriter {
             synced: length,
             sealed,
             hard_states,
+            sync_seconds: Histogram::new(exponential_buckets(0.000_25, 2.0, 16)),
         };
         // The power may have failed while the active segment began, between its header and the states.
         if !writer.sealed.is_empty() {
@@ -113,7 +119,9 @@ impl SegmentWriter {
     /// Makes everything durable that was written.
     pub(crate) fn sync(&mut self) -> Result<(), LogError> {
         if self.synced < self.length {
+            let began = Instant::now();
             self.active.file.sync().map_err(LogError::io("sync", &self.active.path))?;
+            self.sync_seconds.observe(began.elapsed().as_secs_f64());
             self.synced = self.length;
         }
         Ok(())

@@ -5,38 +5,44 @@ use std::path::{Path, PathBuf};
 
 use bailiwick_net::config_file::read_config_file;
 use bailiwick_net::token::RawTokens;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigErrors, ENV_PREFIX, make_config_fault};
 use crate::console::RawConsole;
 
-/// The configuration as written in the file. It names the files that hold secrets.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The settings of a router. Its certificate says in which domain it stands.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
-    /// The public port.
+    /// The public port. The default keeps a router without TLS off the network.
     #[serde(default = "RawConfig::listen")]
     pub listen: String,
-    /// The admin port.
+    /// The port for `/livez`, `/readyz`, `/metrics` and the console.
     #[serde(default = "RawConfig::admin_listen")]
     pub admin_listen: String,
-    /// The jurisdiction where this router runs.
+    /// The place where this router stands. Requests count as made there.
+    #[schemars(example = &"EU-DE")]
     pub location: String,
-    /// Folder with the certificate and key of this process.
+    /// The folder with `cert.pem` and `key.pem`. The router reads it again when it changes, and renews what `join` got.
+    #[schemars(example = &"/etc/bailiwick/identity")]
     pub identity: PathBuf,
-    /// Folder with the trust bundle.
+    /// The folder with `trust.toml` and the CAs that it names. Further domains come from the nodes.
+    #[schemars(example = &"/etc/bailiwick/trust")]
     pub trust: PathBuf,
     /// TLS on the public port. Without it the port takes clear text, for use behind a proxy or on loopback.
     #[serde(default)]
     pub tls: Option<RawTls>,
-    /// The key set, issuers, audience and apps of accepted tokens.
+    /// The tokens that count. Give all nodes and routers the same table, since each checks tokens itself.
     pub tokens: RawTokens,
     /// The nodes that are asked first for the topology.
     pub nodes: Vec<RawNode>,
-    /// The public URLs of other domains' routers. The topology adds to them and replaces them.
+    /// The public URLs of other domains' routers, until the nodes name them.
+    #[schemars(example = BTreeMap::from([("us", "https://us.example.org")]))]
     #[serde(default)]
     pub edges: BTreeMap<String, String>,
-    /// The addresses or networks whose `X-Client-Jurisdiction` header is trusted.
+    /// The proxies whose `X-Client-Jurisdiction` counts. From anybody else, it would let clients choose their law.
+    #[schemars(example = ["10.0.0.0/8"])]
     #[serde(default)]
     pub trusted_proxies: Vec<String>,
     /// The concurrency limits and timeouts.
@@ -48,31 +54,37 @@ pub struct RawConfig {
 }
 
 /// Certificate and key of the public port, both PEM.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawTls {
-    /// The chain, leaf first.
+    /// The chain as PEM, leaf first. Both files are read again when they change.
+    #[schemars(example = &"/etc/bailiwick/public.pem")]
     pub certificate: PathBuf,
-    /// The private key.
+    /// The private key as PEM.
+    #[schemars(example = &"/etc/bailiwick/public.key")]
     pub key: PathBuf,
 }
 
 /// A seed node. Its certificate must prove the same name, domain and region.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawNode {
-    /// Its name.
+    /// The name that its certificate must prove.
+    #[schemars(example = &"eu-west-1")]
     pub name: String,
-    /// Its domain.
+    /// The domain that its certificate must prove.
+    #[schemars(example = &"eu")]
     pub domain: String,
-    /// Its region.
+    /// The region that its certificate must prove.
+    #[schemars(example = &"eu-west")]
     pub region: String,
-    /// The `ip:port` of its service for routers.
+    /// The address of its port for routers. A host name is looked up at each dial.
+    #[schemars(example = &"eu-west-1.example.org:7100")]
     pub address: String,
 }
 
 /// The concurrency limits and timeouts. Each has a default.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawLimits {
     /// The most concurrent requests. Further ones are rejected.
@@ -80,6 +92,7 @@ pub struct RawLimits {
     /// The most open connections. Further ones are closed.
     pub connections_max: usize,
     /// The most open connections of one address, except trusted proxies. Half of `connections_max` if absent.
+    #[schemars(example = 2048)]
     pub connections_per_peer_max: Option<usize>,
     /// The timeout of a request if the client sets none.
     pub request_timeout_ms: u64,

@@ -59,6 +59,10 @@ impl StaffCaller {
         self.call(Request::get(format!("/v1/policies/{path}")), Body::empty()).await
     }
 
+    pub(super) async fn fetch_cluster(&self) -> Result<v1::ClusterStatus, ConsoleError> {
+        self.call(Request::get("/v1/cluster"), Body::empty()).await
+    }
+
     pub(super) async fn send_statement(
         &self,
         path: &str,

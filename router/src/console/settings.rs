@@ -15,17 +15,33 @@ use crate::config::ConfigFault;
 const SCOPES: [&str; 4] = ["profile", "policy:read", "policy:write", "policy:approve"];
 
 /// The section as it is written. `docs/console.md` explains its keys.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawConsole {
+    /// The address that staff open: https, or http for localhost. Browser keys belong to this address.
+    #[schemars(example = &"https://console.eu.example.org")]
     url: String,
+    /// The OpenID provider of staff.
+    #[schemars(example = &"https://staff.example.org")]
     issuer: Option<String>,
+    /// The application's id at the provider.
+    #[schemars(extend("default" = "bailiwick-console"))]
     client_id: Option<String>,
+    /// A file of mode 0600 with the application's secret. Without it, the console is a public client.
+    #[schemars(example = &"/etc/bailiwick/console.secret")]
     client_secret_file: Option<PathBuf>,
+    /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`.
+    #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
+    /// Further parameters of the login, which some providers need to name the audience.
+    #[schemars(example = BTreeMap::from([("audience", "bailiwick")]))]
     parameters: BTreeMap<String, String>,
+    /// Serves the law in force at `/law`, without a login.
     public_page: bool,
+    /// An `https://` or `mailto:` address for comments on public drafts.
+    #[schemars(example = &"mailto:law@example.org")]
     comment_url: Option<String>,
+    #[schemars(skip)]
     dev_site: Option<String>,
 }
 

@@ -32,6 +32,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/drafts/{id}/effect", get(show_effect))
         .route("/console/packs/{pack}", get(show_pack))
         .route("/console/log", get(show_log))
+        .route("/console/cluster", get(show_cluster))
         .route("/console/check", post(check_source))
         .route("/console/statements", post(forward_statement))
 }
@@ -122,6 +123,11 @@ async fn show_log(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
     caller
         .render(move || pages::render_log(&view, &log.entries, (after > 0).then_some(after)))
         .await
+}
+
+async fn show_cluster(caller: LoggedIn) -> PageResult {
+    let (status, view) = (caller.fetch_cluster().await?, caller.fetch_view().await?);
+    caller.render(move || pages::render_cluster(&view, &status)).await
 }
 
 async fn check_source(caller: LoggedIn, Json(source): Json<String>) -> PageResult {

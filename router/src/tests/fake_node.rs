@@ -317,6 +317,7 @@ pub(super) async fn rig_with(
         tokens: Arc::new(TokenVerifier::open(settings).unwrap()),
         connector: Box::new(PlainTcp),
         tls: None,
+        certificates: None,
         public: local().await.unwrap(),
         admin: local().await.unwrap(),
     };
@@ -345,7 +346,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
         let region = domain.as_str().parse().unwrap();
         let site = NodeLocation { name: name.parse().unwrap(), domain, region };
         let node = FakeNode {
-            at: NodeAddress { site, address: listener.local_addr().unwrap() },
+            at: NodeAddress { site, address: listener.local_addr().unwrap().into() },
             script: Arc::new(Mutex::new(Script::Answer)),
             seen: Arc::default(),
             is_old: Arc::default(),
@@ -353,6 +354,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             topology: Arc::clone(&topology),
         };
         topology.lock().unwrap().nodes.push(edge::TopologyNode {
+            draining: false,
             name: name.to_owned(),
             domain: node.at.site.domain.to_string(),
             region: node.at.site.region.to_string(),

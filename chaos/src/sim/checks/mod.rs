@@ -12,3 +12,5 @@ pub mod recovers;
 pub const OWN_DOMAIN_ONLY: &str = "each domain speaks for itself";
 /// The promise that no answer is laxer than a change that was reported as active.
 pub const ACKNOWLEDGED_LAW: &str = "acknowledged law holds";
+/// The promise that the cluster does what an operator orders, and only when that is safe.
+pub const OPERATORS_OBEYED: &str = "operators are obeyed";

@@ -173,7 +173,7 @@ impl RogueAttack<'_> {
         let (parts, bundle) =
             (find_parts(self.cluster, sender)?, &self.cluster.find_node(sender)?.setup().bundle);
         let gate = MessageGate::new(
-            bundle,
+            bailiwick_net::SharedTrust::new((**bundle).clone()),
             Arc::default(),
             Arc::default(),
             Arc::clone(&parts.context.clock),

@@ -80,7 +80,7 @@ impl StaffMember {
         DevTokenMinter::open(layout)?.mint_staff_token(
             self.handle,
             &home,
-            "policy:read policy:write policy:approve",
+            "policy:read policy:write policy:approve cluster:admin",
         )
     }
 

@@ -34,7 +34,7 @@ const REPLICA_COUNT: usize = 2;
 /// Copies the checkpoints that this node writes, and removes those that no run needs.
 pub async fn maintain_checkpoints(learning: Arc<FederatedLearning>) {
     let mut ticks = interval(CHECK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut kept = None;
     loop {
         tokio::select! {

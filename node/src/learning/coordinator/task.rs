@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{ClaimRun, LearningRun};
 use tokio::time::{Instant, sleep};
@@ -24,8 +25,9 @@ const CONNECTED_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Starts scheduled runs, and coordinates a run while this node holds the claim.
 pub async fn coordinate_training(learning: Arc<FederatedLearning>) {
     let (mut last_claim, mut claimed_at) = (ClaimRun::default(), Instant::now());
+    let mut ticks = steady_ticks(CHECK_INTERVAL);
     loop {
-        sleep(CHECK_INTERVAL).await;
+        ticks.tick().await;
         if learning.leads_domain()
             && let Err(failure) = learning.start_scheduled_run().await
         {

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{AdoptModel, LearningRun, ModelManifest, StopRun, WithdrawModel};
@@ -34,8 +35,9 @@ const WATCH_MS: i64 = 7 * 24 * 3_600_000;
 pub async fn supervise_models(learning: Arc<FederatedLearning>) {
     let mut supervisor =
         ModelSupervisor { learning, review_failures: 0, watched_at: UnixMillis(0) };
+    let mut ticks = steady_ticks(CHECK_INTERVAL);
     loop {
-        sleep(CHECK_INTERVAL).await;
+        ticks.tick().await;
         if supervisor.learning.leads_domain()
             && supervisor.learning.require_lease().is_ok()
             && let Err(failure) = supervisor.take_step().await

@@ -57,6 +57,7 @@ fn node_config(root: &Path, tokens: TokenSettings) -> NodeConfig {
         log_segment_bytes: 1 << 20,
         learning: LearningSettings::default(),
         ranking: RankingConfig::default(),
+        cluster: Default::default(),
     }
 }
 
@@ -79,9 +80,13 @@ async fn start_node(root: &Path, tokens: TokenSettings, tasks: &TaskSupervisor) 
         config: &config,
         identity,
         bundle: &bundle,
+        certificates: None,
         verifier: TokenVerifier::open(config.tokens.clone()).unwrap(),
         transport: Arc::new(transport),
-        addresses: AdvertisedAddresses { peers: config.listen_peers, edge: config.listen_edge },
+        addresses: AdvertisedAddresses {
+            peers: config.listen_peers.into(),
+            edge: config.listen_edge.into(),
+        },
         environment: Environment::from_system(),
     };
     NodeCore::open(parts, tasks.child("node")).await.unwrap()

@@ -10,13 +10,14 @@ use std::time::Duration;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_net::Mesh;
+use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::future::join_all;
 use prost::Message as _;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::control::{ControlClient, ControlState};
 use crate::service::ServiceContext;
@@ -45,8 +46,9 @@ pub(crate) struct LawRollout {
 impl LawRollout {
     /// Runs until it is cancelled.
     pub(crate) async fn run(self: Arc<Self>) {
+        let mut ticks = steady_ticks(CHECK_INTERVAL);
         loop {
-            sleep(CHECK_INTERVAL).await;
+            ticks.tick().await;
             if let Err(failure) = self.start_due_drafts().await.and(self.settle_changes().await) {
                 tracing::debug!(%failure, "a change of the law has to wait");
             }
@@ -59,7 +61,7 @@ impl LawRollout {
 
     /// Signs and commits a statement. One that the ledger refuses never leaves this node, so no leader can keep it for
     /// a time when it would count.
-    pub(super) async fn state(&self, content: Content) -> Result<(), Failure> {
+    pub(crate) async fn state(&self, content: Content) -> Result<(), Failure> {
         let statement = self.client.signer.sign_statement(content, self.clock.now()?);
         match self.ledger().judge(&statement) {
             Ok(_) => self.client.commit_statement(statement).await,

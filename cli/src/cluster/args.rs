@@ -1,0 +1,166 @@
+//! The arguments of `bailiwick cluster`.
+
+use std::path::PathBuf;
+
+use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionId};
+use bailiwick_proto::address::HostAddress;
+use clap::{Args, Subcommand, ValueEnum};
+
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArgs {
+    #[command(flatten)]
+    pub(super) access: AccessArgs,
+    #[command(subcommand)]
+    pub(super) command: ClusterCommand,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    #[command(flatten)]
+    pub(super) access: AccessArgs,
+    /// Print the answer of `GET /v1/cluster` instead of words.
+    #[arg(long)]
+    pub(super) json: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct AccessArgs {
+    /// The operator's folder, with the root keys. Keep it off the cluster's machines.
+    #[arg(long, global = true, default_value = "pki", env = "BAILIWICK_OPERATOR_DIR")]
+    pub(super) dir: PathBuf,
+    /// The domain. The default is the folder's only one.
+    #[arg(long, global = true)]
+    pub(super) domain: Option<DomainId>,
+    /// A node to ask first, as HOST:7100. The folder remembers the nodes that it has seen.
+    #[arg(long, global = true)]
+    pub(super) node: Option<HostAddress>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ClusterCommand {
+    /// Create the root key, the secrets and the settings of a domain.
+    Init(InitArgs),
+    /// Print the line with which one machine joins.
+    Invite(InviteArgs),
+    /// Say in words how the cluster is. The exit code is 1 if something needs mending.
+    Status {
+        /// Print the answer of `GET /v1/cluster` instead of words.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Take leadership and requests from a node, and its votes if another node can take them.
+    Drain {
+        /// The node.
+        name: NodeName,
+        /// Let the node work again.
+        #[arg(long)]
+        undo: bool,
+    },
+    /// Take a node out of the cluster for good, and revoke its certificate. It may be dead.
+    Remove {
+        /// The node.
+        name: NodeName,
+    },
+    /// Remove a node, and print the invitation for another machine in its region.
+    Replace {
+        /// The node.
+        name: NodeName,
+        /// The name of the new node. The default is the same.
+        #[arg(long)]
+        with: Option<NodeName>,
+        /// The name under which others reach the new machine. The default is its own host name.
+        #[arg(long)]
+        host: Option<String>,
+        /// As for `invite`.
+        #[arg(long, value_parser = clap::value_parser!(u16).range(1..65_000))]
+        port: Option<u16>,
+    },
+    /// Go on without a quorum that is lost for good. Without --accept-loss it only says what may be lost.
+    Recover {
+        /// The nodes that never return. One of another domain is written as domain/name.
+        #[arg(long, required = true, value_delimiter = ',')]
+        lost: Vec<String>,
+        /// Do it.
+        #[arg(long)]
+        accept_loss: bool,
+    },
+    /// End certificates at once, and cut their connections.
+    Revoke(RevokeArgs),
+    /// Give a node a new issuing key for eight weeks. All certificates then renew themselves.
+    Issuer {
+        /// The node.
+        name: NodeName,
+    },
+    /// Give all nodes the key of a new epoch, or the newest one if some lack it.
+    NewEpoch,
+    /// Let the running nodes trust all domains in the folder's trust bundle.
+    Trust,
+    /// Use the rules of the new release. The former one can't be put back afterwards.
+    FinalizeUpgrade,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct InitArgs {
+    /// The cluster's name.
+    #[arg(long)]
+    pub(super) cluster: ClusterName,
+    /// The address of the OpenID provider whose tokens count.
+    #[arg(long)]
+    pub(super) issuer: String,
+    /// A file with the issuer's public keys, if they can't be fetched. Invitations carry it.
+    #[arg(long)]
+    pub(super) jwks: Option<PathBuf>,
+    /// The public URL of the domain's routers.
+    #[arg(long)]
+    pub(super) edge: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum InvitedRole {
+    Node,
+    Router,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct InviteArgs {
+    /// The region in which the machine stands, such as eu-west.
+    #[arg(long)]
+    pub(super) region: RegionId,
+    /// What the machine becomes.
+    #[arg(long, value_enum, default_value = "node")]
+    pub(super) role: InvitedRole,
+    /// Its name. The default is the region with the next free number.
+    #[arg(long)]
+    pub(super) name: Option<NodeName>,
+    /// The name under which others reach the machine. The default is its own host name. The first node needs it.
+    #[arg(long)]
+    pub(super) host: Option<String>,
+    /// Its first port: PORT, +100 and +200 for a node (7000), PORT and +1000 for a router (8080).
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..64_000))]
+    pub(super) port: Option<u16>,
+    /// The place where a router stands, such as EU-DE.
+    #[arg(long, required_if_eq("role", "router"))]
+    pub(super) location: Option<Jurisdiction>,
+    /// The time in which the line can be used. That of a first node ends after an hour at most.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=10_080))]
+    pub(super) valid_minutes: u64,
+    /// Make the line for the domain's first node again, if the earlier one was never used.
+    #[arg(long)]
+    pub(super) first: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(super) struct RevokeArgs {
+    /// A node or router. All certificates that it has so far end.
+    pub(super) name: Option<NodeName>,
+    /// A file with a certificate, for example an operator's.
+    #[arg(long)]
+    pub(super) certificate: Option<PathBuf>,
+    /// The line of an invitation that should not be used.
+    #[arg(long)]
+    pub(super) invitation: Option<String>,
+    /// All issuing keys but the newest, and what they have signed for others than the machines that have joined.
+    #[arg(long)]
+    pub(super) former_issuers: bool,
+}

@@ -1,0 +1,42 @@
+//! The errors of the commands that operate a cluster or a machine.
+
+use bailiwick_net::pki::PkiError;
+use bailiwick_net::secret::FileError;
+use bailiwick_net::tls::TlsError;
+use bailiwick_node::cluster::RecoveryRefusal;
+use bailiwick_node::crypto::SealError;
+use bailiwick_proto::failure::Failure;
+
+use crate::pki::PkiCommandError;
+use crate::serve::ServeError;
+
+/// The reason why an operation was not done. Each message says what to do.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OperationError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Pki(#[from] PkiError),
+    #[error(transparent)]
+    Domain(#[from] PkiCommandError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    Keys(#[from] SealError),
+    #[error(transparent)]
+    Recovery(#[from] RecoveryRefusal),
+    #[error(transparent)]
+    Serve(#[from] ServeError),
+    /// A node has refused, or did not answer.
+    #[error("{address}: {}", failure.message)]
+    Node { address: String, failure: Failure },
+    /// The arguments don't fit the folder or the cluster.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl OperationError {
+    pub(crate) fn refused(words: impl ToString) -> Self {
+        Self::Refused(words.to_string())
+    }
+}

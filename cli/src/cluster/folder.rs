@@ -1,0 +1,112 @@
+//! The operator's folder. It is that of `bailiwick pki`, with two more files for each domain.
+//!
+//! ```text
+//! <dir>/<domain>/settings.toml   the settings that invitations carry; the operator may edit it
+//! <dir>/<domain>/roster.toml     the names that were invited, and the addresses of the nodes
+//! <dir>/<domain>/jwks.json       the keys of a login without discovery
+//! <dir>/<domain>/operator/       a certificate of the role `operator`, if the root key is kept elsewhere
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::TrustBundle;
+use bailiwick_net::certificates::CertificateAuthority;
+use bailiwick_net::pki::TRUST_DIR;
+use bailiwick_net::secret::{self, FileError};
+use bailiwick_node::crypto::KeyFolder;
+use serde::{Deserialize, Serialize};
+
+use super::OperationError;
+use super::args::AccessArgs;
+
+pub(super) const SETTINGS_FILE: &str = "settings.toml";
+pub(crate) const JWKS_FILE: &str = "jwks.json";
+const ROSTER_FILE: &str = "roster.toml";
+
+/// What the operator's folder knows of a domain's machines.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Roster {
+    /// True once a node of the domain has answered. No line for a first node is made afterwards.
+    pub(super) is_founded: bool,
+    /// The names that are not handed out again.
+    pub(super) invited: BTreeSet<String>,
+    pub(super) nodes: BTreeMap<String, RosterNode>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RosterNode {
+    pub(super) peers: String,
+    pub(super) edge: String,
+}
+
+pub(super) struct OperatorFolder {
+    pub(super) dir: PathBuf,
+    pub(super) bundle: TrustBundle,
+    pub(super) domain: DomainId,
+}
+
+/// Reads a text file. One that is missing counts as empty.
+pub(crate) fn read_or_empty(path: &Path) -> Result<String, FileError> {
+    match std::fs::read_to_string(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
+        read => {
+            Ok(read.map_err(FileError::io("read", path))?.trim_start_matches('\u{feff}').to_owned())
+        }
+    }
+}
+
+impl OperatorFolder {
+    pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
+        let (dir, shown) = (access.dir.clone(), access.dir.display());
+        if !dir.join(TRUST_DIR).is_dir() {
+            return Err(OperationError::refused(format!(
+                "{shown} is no operator's folder: name yours with --dir, or make one with `bailiwick cluster init`"
+            )));
+        }
+        let bundle = TrustBundle::load(&dir.join(TRUST_DIR))?;
+        let own = Vec::from_iter(
+            bundle.domains.keys().filter(|domain| dir.join(domain.as_str()).is_dir()),
+        );
+        let domain = match (&access.domain, own.as_slice()) {
+            (Some(domain), _) if own.contains(&domain) => domain.clone(),
+            (None, [only]) => (*only).clone(),
+            _ => {
+                let names = Vec::from_iter(own.iter().map(|domain| domain.as_str())).join(", ");
+                return Err(OperationError::refused(format!(
+                    "--domain must name one of the domains in {shown}: {names}"
+                )));
+            }
+        };
+        Ok(Self { dir, bundle, domain })
+    }
+
+    pub(super) fn home(&self) -> PathBuf {
+        self.dir.join(self.domain.as_str())
+    }
+
+    pub(super) fn load_root(&self) -> Result<CertificateAuthority, OperationError> {
+        Ok(CertificateAuthority::load_root(&self.home())?)
+    }
+
+    pub(super) fn key_folder(&self) -> KeyFolder {
+        KeyFolder {
+            dir: self.home().join("keys"),
+            cluster_key: self.dir.join("cluster.key"),
+            vault: None,
+        }
+    }
+
+    pub(super) fn read_roster(&self, domain: &DomainId) -> Result<Roster, OperationError> {
+        let path = self.dir.join(domain.as_str()).join(ROSTER_FILE);
+        toml::from_str(&read_or_empty(&path)?)
+            .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))
+    }
+
+    pub(super) fn write_roster(&self, roster: &Roster) -> Result<(), OperationError> {
+        let text = toml::to_string(roster).map_err(OperationError::refused)?;
+        Ok(secret::replace_public_file(&self.home().join(ROSTER_FILE), text.as_bytes())?)
+    }
+}

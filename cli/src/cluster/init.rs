@@ -1,0 +1,46 @@
+//! `bailiwick cluster init`: the root key, the secrets and the settings of a new domain.
+
+use bailiwick_net::secret::{self, FileError};
+
+use super::args::{AccessArgs, InitArgs};
+use super::folder::{JWKS_FILE, SETTINGS_FILE};
+use super::{OperationError, print_line};
+use crate::machine::check_settings;
+
+impl InitArgs {
+    fn format_settings(&self) -> String {
+        let edge = self.edge.as_deref().map(|url| format!("edge = {}\n", toml::Value::from(url)));
+        format!(
+            "# Each invitation carries these settings. A node takes all of them, a router the table [tokens].\n\
+             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\nissuer = {}\n",
+            edge.unwrap_or_default(),
+            toml::Value::from(self.issuer.as_str())
+        )
+    }
+
+    pub(super) fn run(&self, access: &AccessArgs) -> Result<(), OperationError> {
+        let domain = access
+            .domain
+            .as_ref()
+            .ok_or_else(|| OperationError::refused("name the domain, as in --domain eu"))?;
+        let jwks = self
+            .jwks
+            .as_deref()
+            .map(|file| std::fs::read(file).map_err(FileError::io("read", file)))
+            .transpose()?;
+        let (settings, home) = (self.format_settings(), access.dir.join(domain.as_str()));
+        check_settings(&settings, jwks.is_some())?;
+        crate::pki::create_domain(&access.dir, &self.cluster, domain)?;
+        secret::replace_public_file(&home.join(SETTINGS_FILE), settings.as_bytes())?;
+        if let Some(jwks) = jwks {
+            secret::replace_public_file(&home.join(JWKS_FILE), &jwks)?;
+        }
+        print_line(format_args!(
+            "Domain {domain} of cluster {} is ready in {}. Back the folder up, and keep it off the nodes.\n\
+             Invite its first node:\n  bailiwick cluster invite --domain {domain} --region REGION --host HOST",
+            self.cluster,
+            access.dir.display()
+        ));
+        Ok(())
+    }
+}

@@ -1,0 +1,154 @@
+//! `bailiwick cluster invite`: the line for one machine. It is made without the cluster.
+
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeName;
+use bailiwick_ledger::OWNERS_FILE;
+use bailiwick_net::pki::TRUST_DIR;
+use bailiwick_net::{ProcessIdentity, ProcessRole};
+use bailiwick_proto::edge::{Founding, Invitation, KnownNode};
+
+use super::args::{InviteArgs, InvitedRole};
+use super::folder::{JWKS_FILE, Roster, RosterNode, SETTINGS_FILE, read_or_empty};
+use super::invitation::{FORMAT, invitation_to_line};
+use super::{OperationError, OperatorSession};
+use crate::machine::{advertised_addresses, check_settings};
+
+/// The line of a first node holds the domain's secrets, and lets a machine found. So it ends soon.
+const FOUNDING_MINUTES_MAX: u64 = 60;
+
+fn choose_name(args: &InviteArgs, roster: &Roster) -> Result<NodeName, OperationError> {
+    let middle = if args.role == InvitedRole::Router { "-router" } else { "" };
+    let mut names = (1..).map(|number: u32| format!("{}{middle}-{number}", args.region));
+    let free =
+        names.find(|name| !roster.invited.contains(name) && !roster.nodes.contains_key(name));
+    args.name
+        .clone()
+        .map_or_else(|| free.unwrap_or_default().parse().map_err(OperationError::refused), Ok)
+}
+
+impl OperatorSession {
+    pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
+        let (folder, home) = (&self.folder, self.folder.home());
+        let is_first = self.check_first(args).await?;
+        let mut roster =
+            if is_first { Roster::default() } else { folder.read_roster(&folder.domain)? };
+        let (settings, jwks) =
+            (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);
+        check_settings(&settings, !jwks.is_empty()).map_err(|error| {
+            OperationError::refused(format!("{}: {error}", home.join(SETTINGS_FILE).display()))
+        })?;
+        let role = if args.role == InvitedRole::Node {
+            ProcessRole::InvitedNode
+        } else {
+            ProcessRole::InvitedRouter
+        };
+        let (cluster, name) = (folder.bundle.cluster.clone(), choose_name(args, &roster)?);
+        let identity = ProcessIdentity {
+            cluster,
+            domain: folder.domain.clone(),
+            region: args.region.clone(),
+            role,
+            name,
+        };
+        let minutes = if is_first {
+            args.valid_minutes.min(FOUNDING_MINUTES_MAX)
+        } else {
+            args.valid_minutes
+        };
+        let invitation = Invitation {
+            format: FORMAT,
+            credentials: Some(folder.load_root()?.create_credentials(
+                &identity,
+                &[],
+                Duration::from_secs(minutes * 60),
+            )?),
+            domain: folder
+                .bundle
+                .to_entries()
+                .into_iter()
+                .find(|entry| entry.domain == folder.domain.as_str()),
+            contacts: self
+                .list_contacts()?
+                .iter()
+                .filter(|_| !is_first)
+                .map(ToString::to_string)
+                .collect(),
+            settings,
+            jwks,
+            host: args.host.clone().unwrap_or_default(),
+            port: args.port.unwrap_or_default().into(),
+            location: args.location.as_ref().map(ToString::to_string).unwrap_or_default(),
+            founding: if is_first { Some(self.prepare_founding().await?) } else { None },
+        };
+        roster.invited.insert(identity.name.to_string());
+        if let (Some(host), InvitedRole::Node) = (&args.host, args.role) {
+            let [peers, edge] =
+                advertised_addresses(host, invitation.port)?.map(|address| address.to_string());
+            roster.nodes.insert(identity.name.to_string(), RosterNode { peers, edge });
+        }
+        folder.write_roster(&roster)?;
+        let secrets = if is_first { " It holds the domain's keys." } else { "" };
+        eprintln!(
+            "Run `bailiwick join LINE` on the machine of {} within {minutes} minutes. Keep the line secret.{secrets}",
+            identity.name
+        );
+        Ok(invitation_to_line(&invitation))
+    }
+
+    /// Returns whether the invitation founds the domain. It never does so for a domain that has answered.
+    async fn check_first(&self, args: &InviteArgs) -> Result<bool, OperationError> {
+        if args.first {
+            // An answer is noted in the roster.
+            let _ = self.fetch_report().await;
+        }
+        let (roster, domain) = (self.folder.read_roster(&self.folder.domain)?, &self.folder.domain);
+        match (args.first || self.list_contacts()?.is_empty(), roster.is_founded) {
+            (false, _) => Ok(false),
+            (true, true) => Err(OperationError::refused(format!(
+                "domain {domain} exists: invite without --first"
+            ))),
+            (true, false) if args.host.is_none() || args.role != InvitedRole::Node => {
+                Err(OperationError::refused(format!(
+                    "no node of {domain} is known: invite the first one with --host, or name a running one with --node"
+                )))
+            }
+            (true, false) => Ok(true),
+        }
+    }
+
+    async fn prepare_founding(&self) -> Result<Founding, OperationError> {
+        let (folder, mut nodes) = (&self.folder, Vec::new());
+        for domain in folder.bundle.domains.keys().filter(|domain| **domain != folder.domain) {
+            nodes.extend(folder.read_roster(domain)?.nodes.into_iter().map(|(name, node)| {
+                KnownNode {
+                    name,
+                    domain: domain.to_string(),
+                    peer_address: node.peers,
+                    ..KnownNode::default()
+                }
+            }));
+        }
+        let is_unknown =
+            |domain: &&bailiwick_core::ids::DomainId| !folder.dir.join(domain.as_str()).is_dir();
+        if let Some(other) =
+            folder.bundle.domains.keys().find(is_unknown).filter(|_| nodes.is_empty())
+        {
+            return Err(OperationError::refused(format!(
+                "this node would found a cluster beside that of {other}: copy {other}/roster.toml from its operator into the folder"
+            )));
+        }
+        Ok(Founding {
+            issuer: Some(self.create_issuer()?),
+            secrets: Some(folder.key_folder().export_secrets().await?),
+            domains: folder
+                .bundle
+                .to_entries()
+                .into_iter()
+                .filter(|entry| entry.domain != folder.domain.as_str())
+                .collect(),
+            nodes,
+            owners: read_or_empty(&folder.dir.join(TRUST_DIR).join(OWNERS_FILE))?,
+        })
+    }
+}

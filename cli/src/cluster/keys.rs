@@ -1,0 +1,154 @@
+//! `bailiwick cluster revoke`, `issuer`, `new-epoch` and `trust`.
+
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeName;
+use bailiwick_net::certificates::CertificateDetails;
+use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::edge::{Credentials, EpochKey};
+
+use super::args::RevokeArgs;
+use super::invitation::line_to_invitation;
+use super::session::ClusterSurvey;
+use super::{OperationError, OperatorSession, print_line};
+
+const ISSUER_LIFETIME: Duration = Duration::from_secs(8 * 7 * 24 * 60 * 60);
+
+impl OperatorSession {
+    pub(super) fn create_issuer(&self) -> Result<Credentials, OperationError> {
+        let name = format!("{} {} issuing key", self.folder.bundle.cluster, self.domain());
+        Ok(self.folder.load_root()?.create_issuer(&name, ISSUER_LIFETIME)?)
+    }
+
+    pub(super) async fn appoint_issuer(&self, name: &NodeName) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        self.apply_at(self.find_node(&survey, name)?, Action::InstallIssuer(self.create_issuer()?))
+            .await?;
+        eprintln!(
+            "{name} has a new issuing key for eight weeks. Nodes and routers renew their certificates within seconds."
+        );
+        Ok(())
+    }
+
+    /// Gives another node a new issuing key, if one of the `leaving` nodes has the present one.
+    pub(super) async fn hand_issuer_on(
+        &self,
+        survey: &ClusterSurvey,
+        leaving: &[NodeName],
+    ) -> Result<(), OperationError> {
+        let is_leaving = |name: &str| leaving.iter().any(|left| left.as_str() == name);
+        let address = survey.report.issuer.as_ref().map(|issuer| &issuer.address);
+        if !self
+            .own_nodes(survey)
+            .any(|node| is_leaving(&node.name) && Some(&node.edge_address) == address)
+        {
+            return Ok(());
+        }
+        let heir = survey
+            .statuses_in(self.domain())
+            .find(|node| node.reachable && !is_leaving(&node.node));
+        let heir =
+            heir.ok_or_else(|| OperationError::refused("no other node can take the issuing key"))?;
+        self.appoint_issuer(&heir.node.parse().map_err(OperationError::refused)?).await?;
+        eprintln!(
+            "The former issuing key still counts. End it with `bailiwick cluster revoke --former-issuers`."
+        );
+        Ok(())
+    }
+
+    pub(super) async fn revoke(&self, args: &RevokeArgs) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        let leaf = match (&args.name, &args.certificate, &args.invitation) {
+            (Some(name), ..) => return self.revoke_name(&survey, name).await,
+            (_, Some(file), _) => Some(CertificateDetails::from_file(file)?),
+            (.., Some(line)) => line_to_invitation(line)?.1.details().into_iter().next(),
+            _ => return self.revoke_former_issuers(&survey).await,
+        };
+        self.state(Action::RevokeKey(leaf.map(|leaf| leaf.key_hash()).unwrap_or_default())).await?;
+        print_line(format_args!("The key is revoked in domain {}.", self.domain()));
+        Ok(())
+    }
+
+    async fn revoke_name(
+        &self,
+        survey: &ClusterSurvey,
+        name: &NodeName,
+    ) -> Result<(), OperationError> {
+        self.hand_issuer_on(survey, std::slice::from_ref(name)).await?;
+        let is_node = self.find_node(survey, name).is_ok();
+        self.state(Action::RevokeName(name.to_string())).await?;
+        print_line(format_args!("The certificates that {name} has so far are revoked."));
+        if is_node {
+            print_line(format_args!(
+                "It is still a member: invite it again, or run `bailiwick cluster remove {name}`."
+            ));
+        } else if !self.folder.read_roster(&self.folder.domain)?.invited.contains(name.as_str()) {
+            print_line(format_args!(
+                "No node and no invitation of this folder has that name. Check its spelling."
+            ));
+        }
+        Ok(())
+    }
+
+    async fn revoke_former_issuers(&self, survey: &ClusterSurvey) -> Result<(), OperationError> {
+        let keys = &survey.report.former_issuer_keys;
+        for key in keys {
+            self.state(Action::RevokeKey(key.clone())).await?;
+        }
+        print_line(format_args!(
+            "Former issuing keys revoked: {}. The machines that have joined go on.",
+            keys.len()
+        ));
+        Ok(())
+    }
+
+    pub(super) async fn spread_epoch(&self) -> Result<(), OperationError> {
+        let (survey, folder) = (self.fetch_report().await?, self.folder.key_folder());
+        let newest = folder.read_epochs().await?.into_keys().next_back().unwrap_or_default();
+        let nodes = || survey.statuses_in(self.domain());
+        if let Some(ahead) = nodes().find(|node| node.newest_key_epoch() > newest) {
+            let words = format!(
+                "{} has a newer epoch than {}: copy its file there first",
+                ahead.node,
+                folder.dir.display()
+            );
+            return Err(OperationError::refused(words));
+        }
+        if let Some(silent) = nodes().find(|node| node.newest_key_epoch.is_none()) {
+            return Err(OperationError::refused(format!(
+                "{} does not answer: start or remove it first",
+                silent.node
+            )));
+        }
+        let epoch = if nodes().all(|node| node.newest_key_epoch() == newest) {
+            folder.create_epoch().await?
+        } else {
+            newest
+        };
+        for (epoch, key) in folder.read_epochs().await? {
+            let key = key.expose_secret().to_vec();
+            self.apply_everywhere(&survey, &Action::AddEpoch(EpochKey { epoch, key })).await?;
+        }
+        self.wait_until(|survey| {
+            let late = survey.statuses_in(self.domain()).find(|node| node.key_epoch() < epoch);
+            late.map(|node| format!("{} has not heard that all have epoch {epoch}", node.node))
+        })
+        .await?;
+        print_line(format_args!(
+            "All nodes wrap new keys under epoch {epoch}. Back up {} again.",
+            folder.dir.display()
+        ));
+        Ok(())
+    }
+
+    pub(super) async fn spread_trust(&self) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        for entry in self.folder.bundle.to_entries() {
+            self.apply_everywhere(&survey, &Action::TrustDomain(entry)).await?;
+        }
+        let names = Vec::from_iter(self.folder.bundle.domains.keys().map(|domain| domain.as_str()))
+            .join(", ");
+        print_line(format_args!("The nodes and routers of {} trust {names}.", self.domain()));
+        Ok(())
+    }
+}

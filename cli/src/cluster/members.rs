@@ -1,0 +1,196 @@
+//! `bailiwick cluster drain`, `remove`, `replace` and `finalize-upgrade`. Leadership moves first, then members.
+
+use bailiwick_core::ids::NodeName;
+use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::v1;
+
+use super::args::{InviteArgs, InvitedRole};
+use super::session::ClusterSurvey;
+use super::{OperationError, OperatorSession, print_line};
+
+/// Routers hear of a drained node with their next lease, and then finish what they have sent to it.
+const ROUTER_DELAY: std::time::Duration = std::time::Duration::from_millis(2200);
+
+impl OperatorSession {
+    fn find_member<'a>(
+        &self,
+        group: &'a v1::GroupStatus,
+        name: &NodeName,
+    ) -> Option<&'a v1::MemberStatus> {
+        group
+            .members
+            .iter()
+            .find(|member| member.node == name.as_str() && member.domain() == self.domain())
+    }
+
+    /// Refuses to take a node out of a group that needs its vote.
+    fn check_quorum_without(
+        &self,
+        survey: &ClusterSurvey,
+        name: &NodeName,
+    ) -> Result<(), OperationError> {
+        for group in &survey.status.groups {
+            let Some(leaving) = self.find_member(group, name) else { continue };
+            let voters = || group.members.iter().filter(|member| member.role == "voter");
+            let silent = Vec::from_iter(voters().filter(|member| member.last_index.is_none()));
+            let is_alive = leaving.last_index.is_some();
+            let Some(other) = silent
+                .iter()
+                .find(|member| ***member != *leaving)
+                .filter(|_| leaving.role == "voter")
+            else {
+                continue;
+            };
+            if (silent.len() + usize::from(is_alive)) * 2 >= voters().count() {
+                return Err(OperationError::refused(format!(
+                    "group {} has no quorum without {name}, since {} does not answer: start or remove that node first; \
+                     if both are lost, see `bailiwick cluster recover`",
+                    group.group, other.node
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    async fn take_leadership(&self, name: &NodeName) -> Result<(), OperationError> {
+        self.state(Action::Drain(name.to_string())).await?;
+        let routers_know = tokio::time::sleep(ROUTER_DELAY);
+        self.wait_until(|survey| {
+            let leads = |group: &&v1::GroupStatus| {
+                self.find_member(group, name).is_some_and(|member| member.leads)
+            };
+            survey
+                .status
+                .groups
+                .iter()
+                .find(leads)
+                .map(|group| format!("{name} leads {}", group.group))
+        })
+        .await?;
+        routers_know.await;
+        Ok(())
+    }
+
+    fn check_leave(&self, survey: &ClusterSurvey, name: &NodeName) -> Result<(), OperationError> {
+        self.find_node(survey, name)?;
+        if !survey
+            .statuses_in(self.domain())
+            .any(|node| node.node != name.as_str() && node.ready && !node.draining)
+        {
+            return Err(OperationError::refused(format!(
+                "no other node of {} is ready to take over from {name}",
+                self.domain()
+            )));
+        }
+        self.check_quorum_without(survey, name)
+    }
+
+    pub(super) async fn drain(&self, name: &NodeName) -> Result<(), OperationError> {
+        self.check_leave(&self.fetch_report().await?, name)?;
+        self.take_leadership(name).await?;
+        print_line(format_args!(
+            "{name} leads nothing and gets no requests. `bailiwick cluster drain {name} --undo` ends that."
+        ));
+        Ok(())
+    }
+
+    pub(super) async fn resume(&self, name: &NodeName) -> Result<(), OperationError> {
+        self.state(Action::Resume(name.to_string())).await?;
+        print_line(format_args!("{name} works again."));
+        Ok(())
+    }
+
+    pub(super) async fn remove(&self, name: &NodeName) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        let mut roster = self.folder.read_roster(&self.folder.domain)?;
+        // A removal that was cut off goes on.
+        if self.find_node(&survey, name).is_ok() || !roster.nodes.contains_key(name.as_str()) {
+            self.check_leave(&survey, name)?;
+            self.take_leadership(name).await?;
+            self.hand_issuer_on(&survey, std::slice::from_ref(name)).await?;
+            self.state(Action::Remove(name.to_string())).await?;
+        }
+        self.wait_until(|survey| {
+            let held =
+                survey.status.groups.iter().find(|group| self.find_member(group, name).is_some());
+            held.map(|group| format!("{name} is a member of {}", group.group))
+        })
+        .await?;
+        // Until here the node may have had to vote for its own leave.
+        self.state(Action::RevokeName(name.to_string())).await?;
+        roster.nodes.remove(name.as_str());
+        roster.invited.insert(name.to_string());
+        self.folder.write_roster(&roster)?;
+        eprintln!(
+            "{name} is removed, and its certificate revoked. Wipe its disks: they hold the domain's keys and sealed data."
+        );
+        Ok(())
+    }
+
+    pub(super) async fn replace(
+        &self,
+        name: NodeName,
+        with: Option<NodeName>,
+        host: Option<String>,
+        port: Option<u16>,
+    ) -> Result<String, OperationError> {
+        let region = self
+            .find_node(&self.fetch_report().await?, &name)?
+            .region
+            .parse()
+            .map_err(OperationError::refused)?;
+        // What the invitation needs is checked before the node goes.
+        self.folder.load_root()?;
+        host.as_deref().map(|host| crate::machine::advertised_addresses(host, 0)).transpose()?;
+        self.remove(&name).await?;
+        let (name, role) = (Some(with.unwrap_or(name)), InvitedRole::Node);
+        self.invite(&InviteArgs {
+            region,
+            role,
+            name,
+            host,
+            port,
+            location: None,
+            valid_minutes: 60,
+            first: false,
+        })
+        .await
+    }
+
+    pub(super) async fn finalize_upgrade(&self) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        if let Some(old) = survey.statuses_in(self.domain()).find(|node| node.key_epoch.is_none()) {
+            return Err(OperationError::refused(format!(
+                "{} does not answer as a node of this release: upgrade or start it first",
+                old.node
+            )));
+        }
+        self.apply_everywhere(&survey, &Action::FinalizeUpgrade(true)).await?;
+        let others = survey.status.domains.iter().filter(|other| other.domain != self.domain());
+        let holding = others.filter(|other| {
+            other.nodes.iter().any(|node| node.holds_upgrade || node.key_epoch.is_none())
+        });
+        let holding = Vec::from_iter(holding.map(|other| other.domain.as_str())).join(", ");
+        self.wait_until(|survey| {
+            let own = format!("users-{}-", self.domain());
+            let mut due = survey
+                .status
+                .groups
+                .iter()
+                .filter(|group| holding.is_empty() || group.group.starts_with(&own));
+            let older = due.find(|group| group.log_version() < survey.report.newest_log_version);
+            older.map(|group| format!("{} has the former rules", group.group))
+        })
+        .await?;
+        print_line(format_args!(
+            "Domain {} uses the new release's rules. Don't put the former one back.",
+            self.domain()
+        ));
+        if !holding.is_empty() {
+            print_line(format_args!(
+                "The groups that span domains follow once these have finalized too: {holding}."
+            ));
+        }
+        Ok(())
+    }
+}

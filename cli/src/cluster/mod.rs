@@ -1,0 +1,61 @@
+//! `bailiwick cluster`: the commands of a domain's operator.
+//!
+//! They run on the operator's own machine, in the folder with the domain's root key. They call nodes directly, with a
+//! certificate of the role `operator`. So they work without a router and without the login.
+
+mod args;
+mod error;
+mod folder;
+mod init;
+pub(crate) mod invitation;
+mod invite;
+mod keys;
+mod members;
+mod recover;
+mod session;
+mod status;
+
+use std::io::Write as _;
+
+use self::args::ClusterCommand;
+pub(crate) use self::args::{ClusterArgs, StatusArgs};
+pub(crate) use self::error::OperationError;
+pub(crate) use self::folder::{JWKS_FILE, read_or_empty};
+use self::session::OperatorSession;
+
+/// Prints a result. A reader that has gone is no error.
+pub(crate) fn print_line(text: impl std::fmt::Display) {
+    let _ = writeln!(std::io::stdout(), "{text}");
+}
+
+impl ClusterArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        let Self { access, command } = self;
+        let open = || OperatorSession::open(&access);
+        match command {
+            ClusterCommand::Init(args) => args.run(&access),
+            ClusterCommand::Invite(args) => open()?.invite(&args).await.map(print_line),
+            ClusterCommand::Status { json } => open()?.show_status(json).await,
+            ClusterCommand::Drain { name, undo: false } => open()?.drain(&name).await,
+            ClusterCommand::Drain { name, undo: true } => open()?.resume(&name).await,
+            ClusterCommand::Remove { name } => open()?.remove(&name).await,
+            ClusterCommand::Replace { name, with, host, port } => {
+                open()?.replace(name, with, host, port).await.map(print_line)
+            }
+            ClusterCommand::Recover { lost, accept_loss } => {
+                open()?.recover(&lost, accept_loss).await
+            }
+            ClusterCommand::Revoke(args) => open()?.revoke(&args).await,
+            ClusterCommand::Issuer { name } => open()?.appoint_issuer(&name).await,
+            ClusterCommand::NewEpoch => open()?.spread_epoch().await,
+            ClusterCommand::Trust => open()?.spread_trust().await,
+            ClusterCommand::FinalizeUpgrade => open()?.finalize_upgrade().await,
+        }
+    }
+}
+
+impl StatusArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        OperatorSession::open(&self.access)?.show_status(self.json).await
+    }
+}

@@ -1,0 +1,144 @@
+//! `bailiwick cluster recover`: the groups that have lost their quorum go on with their survivors.
+
+use std::collections::BTreeSet;
+
+use bailiwick_core::ids::{GroupId, NodeId, NodeName};
+use bailiwick_node::cluster::{GroupRecovery, plan_recovery};
+use bailiwick_proto::edge::TakeOver;
+use bailiwick_proto::edge::operation::Action;
+
+use super::session::ClusterSurvey;
+use super::{OperationError, OperatorSession, print_line};
+
+fn describe_loss(recovery: &GroupRecovery) -> String {
+    let content = match recovery.group.parse() {
+        Ok(GroupId::Control) => "changes of the law, suspensions and revocations",
+        Ok(GroupId::Catalog(_)) => "changes of items",
+        _ => "events, withdrawals of consent, blocks and erasures",
+    };
+    let since = recovery.staleness_ms.map_or_else(
+        || "before the quorum was lost".to_owned(),
+        |ms| format!("in the last {} s", ms.div_ceil(1000)),
+    );
+    let GroupRecovery { group, heir, last_index, .. } = recovery;
+    format!(
+        "{group} goes on with {heir}, from entry {last_index}. It may lose {content} that were acknowledged {since}."
+    )
+}
+
+impl OperatorSession {
+    fn parse_lost(
+        &self,
+        survey: &ClusterSurvey,
+        names: &[String],
+    ) -> Result<BTreeSet<NodeId>, OperationError> {
+        let parse = |name: &String| {
+            let full =
+                if name.contains('/') { name.clone() } else { format!("{}/{name}", self.domain()) };
+            let is_known = survey
+                .report
+                .nodes
+                .iter()
+                .any(|node| format!("{}/{}", node.domain, node.name) == full)
+                || survey
+                    .status
+                    .groups
+                    .iter()
+                    .flat_map(|group| &group.members)
+                    .any(|it| format!("{}/{}", it.domain(), it.node) == full);
+            let node = full.parse().ok().filter(|_| is_known);
+            node.ok_or_else(|| {
+                OperationError::refused(format!("--lost: the cluster has no node {full}"))
+            })
+        };
+        names.iter().map(parse).collect()
+    }
+
+    pub(super) async fn recover(
+        &self,
+        names: &[String],
+        accepts_loss: bool,
+    ) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        let (lost, mut plans) = (self.parse_lost(&survey, names)?, Vec::new());
+        for group in &survey.status.groups {
+            let id: Option<GroupId> = group.group.parse().ok();
+            if id.is_some_and(|id| id.pinned_to().is_none_or(|home| *home == self.folder.domain)) {
+                plans.extend(plan_recovery(group, &lost)?);
+            }
+        }
+        if plans.is_empty() {
+            return Err(OperationError::refused(
+                "every group has a quorum without these nodes: use `bailiwick cluster remove`",
+            ));
+        }
+        plans.iter().map(describe_loss).for_each(print_line);
+        // The groups that span domains come first, since the lost nodes are removed by a statement.
+        let (wide, pinned): (Vec<_>, Vec<_>) =
+            plans.iter().partition(|plan| !plan.group.starts_with("users-"));
+        if let Some(abroad) = wide.iter().find(|plan| plan.heir.domain != self.folder.domain) {
+            let words = format!(
+                "only the operator of {} can recover {}: ask for that first",
+                abroad.heir.domain, abroad.group
+            );
+            self.take_over_own(&survey, &wide, &lost, accepts_loss).await?;
+            return Err(OperationError::refused(words));
+        }
+        if !accepts_loss {
+            return Err(OperationError::refused(
+                "nothing was changed: make sure that the lost nodes never start again, then add --accept-loss",
+            ));
+        }
+        self.take_over_own(&survey, &wide, &lost, true).await?;
+        let own = Vec::from_iter(
+            lost.iter()
+                .filter(|node| node.domain == self.folder.domain)
+                .map(|node| node.name.clone()),
+        );
+        // Revoked nodes can't reach routers, even if they start again with a quorum of their own.
+        for name in &own {
+            self.state(Action::RevokeName(name.to_string())).await?;
+        }
+        self.take_over_own(&survey, &pinned, &lost, true).await?;
+        self.retire(&survey, &own).await?;
+        print_line(
+            "The groups have leaders again. Invite new nodes, and send recent withdrawals and erasures again.",
+        );
+        Ok(())
+    }
+
+    async fn take_over_own(
+        &self,
+        survey: &ClusterSurvey,
+        plans: &[&GroupRecovery],
+        lost: &BTreeSet<NodeId>,
+        accepts_loss: bool,
+    ) -> Result<(), OperationError> {
+        for plan in
+            plans.iter().filter(|plan| accepts_loss && plan.heir.domain == self.folder.domain)
+        {
+            let order = TakeOver {
+                group: plan.group.clone(),
+                lost: lost.iter().map(ToString::to_string).collect(),
+            };
+            self.apply_at(self.find_node(survey, &plan.heir.name)?, Action::TakeOver(order))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn retire(
+        &self,
+        survey: &ClusterSurvey,
+        names: &[NodeName],
+    ) -> Result<(), OperationError> {
+        self.hand_issuer_on(survey, names).await?;
+        let mut roster = self.folder.read_roster(&self.folder.domain)?;
+        for name in names {
+            self.state(Action::Remove(name.to_string())).await?;
+            roster.nodes.remove(name.as_str());
+            roster.invited.insert(name.to_string());
+        }
+        self.folder.write_roster(&roster)
+    }
+}

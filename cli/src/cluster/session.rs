@@ -1,0 +1,271 @@
+//! The operator's calls to the nodes of a domain.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::NodeName;
+use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
+use bailiwick_net::tls::PeerVerifier;
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::edge::operations_client::OperationsClient;
+use bailiwick_proto::edge::{ClusterReport, KnownNode, Operation, ReportRequest};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1;
+use futures::future::select_ok;
+use tokio::time::{Instant, sleep};
+use tonic::transport::Channel;
+
+use super::OperationError;
+use super::args::AccessArgs;
+use super::folder::{OperatorFolder, RosterNode};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// The life of the certificate that a command makes for itself.
+const SESSION_LIFETIME: Duration = Duration::from_secs(3600);
+/// The longest wait for the cluster to follow an order. The order holds beyond it.
+const WAIT_MAX: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A statement is tried this long, which outlasts an election.
+const STATEMENT_TIME_MAX: Duration = Duration::from_secs(20);
+
+pub(super) struct OperatorSession {
+    pub(super) folder: OperatorFolder,
+    channels: ChannelFactory,
+    first_contact: Option<HostAddress>,
+}
+
+/// The answer of one node about the whole cluster.
+pub(super) struct ClusterSurvey {
+    /// The node that has answered.
+    pub(super) source: HostAddress,
+    pub(super) status: v1::ClusterStatus,
+    pub(super) report: ClusterReport,
+}
+
+impl ClusterSurvey {
+    /// Returns what the nodes of a domain say of themselves.
+    pub(super) fn statuses_in(&self, domain: &str) -> impl Iterator<Item = &v1::NodeStatus> {
+        self.status
+            .domains
+            .iter()
+            .filter(move |own| own.domain == domain)
+            .flat_map(|own| &own.nodes)
+    }
+}
+
+fn with_timeout<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(CALL_TIMEOUT);
+    request
+}
+
+fn node_error(address: &HostAddress) -> impl FnOnce(tonic::Status) -> OperationError {
+    move |status| OperationError::Node {
+        address: address.to_string(),
+        failure: status_to_failure(status),
+    }
+}
+
+fn load_credentials(folder: &OperatorFolder) -> Result<TlsCredentials, OperationError> {
+    let own = folder.home().join("operator");
+    if own.is_dir() {
+        return Ok(TlsCredentials::load(&own)?);
+    }
+    let identity = format!(
+        "spiffe://{}/domain/{}/region/any/operator/root",
+        folder.bundle.cluster, folder.domain
+    );
+    let identity: ProcessIdentity = identity.parse().map_err(OperationError::refused)?;
+    let made = folder.load_root()?.create_credentials(&identity, &[], SESSION_LIFETIME)?;
+    TlsCredentials::from_der(made).map_err(OperationError::Refused)
+}
+
+impl OperatorSession {
+    pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
+        let folder = OperatorFolder::open(access)?;
+        let (verifier, credentials) =
+            (PeerVerifier::new(&folder.bundle)?, Arc::new(load_credentials(&folder)?));
+        let channels = ChannelFactory::new(verifier, credentials, CONNECT_TIMEOUT);
+        Ok(Self { folder, channels, first_contact: access.node.clone() })
+    }
+
+    pub(super) fn domain(&self) -> &str {
+        self.folder.domain.as_str()
+    }
+
+    pub(super) fn list_contacts(&self) -> Result<Vec<HostAddress>, OperationError> {
+        let known = self.folder.read_roster(&self.folder.domain)?.nodes.into_values();
+        Ok(self
+            .first_contact
+            .clone()
+            .into_iter()
+            .chain(known.filter_map(|node| node.edge.parse().ok()))
+            .collect())
+    }
+
+    fn connect(&self, address: &HostAddress) -> Result<OperationsClient<Channel>, OperationError> {
+        let nodes = ExpectedPeer::RoleInDomain(ProcessRole::Node, self.folder.domain.clone());
+        Ok(OperationsClient::new(self.channels.create_channel(address.clone(), nodes)?))
+    }
+
+    async fn ask(&self, address: HostAddress) -> Result<ClusterSurvey, OperationError> {
+        let answer = self.connect(&address)?.get_report(with_timeout(ReportRequest {})).await;
+        let mut report = answer.map_err(node_error(&address))?.into_inner();
+        Ok(ClusterSurvey {
+            source: address,
+            status: report.status.take().unwrap_or_default(),
+            report,
+        })
+    }
+
+    /// Asks all known nodes. The first answer of one that is ready counts, or else the one that knows most.
+    pub(super) async fn fetch_report(&self) -> Result<ClusterSurvey, OperationError> {
+        let contacts = self.list_contacts()?;
+        if contacts.is_empty() {
+            return Err(OperationError::refused(
+                "no node is known: name one with --node HOST:7100",
+            ));
+        }
+        let others = std::sync::Mutex::new(Vec::new());
+        let asked = contacts.into_iter().map(|address| {
+            Box::pin(async {
+                let survey = self.ask(address).await?;
+                if survey.report.is_ready {
+                    return Ok(survey);
+                }
+                others.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(survey);
+                Err(OperationError::refused(""))
+            })
+        });
+        let ready = select_ok(asked).await.map(|(survey, _)| survey);
+        let others = others.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let survey = ready.or_else(|last| {
+            let reached = |survey: &ClusterSurvey| {
+                survey.statuses_in(self.domain()).filter(|node| node.reachable).count()
+            };
+            others.into_iter().max_by_key(reached).ok_or_else(|| {
+                OperationError::refused(format!(
+                    "no node of {} answers ({last}): check that one runs, or name it with --node",
+                    self.domain()
+                ))
+            })
+        })?;
+        self.remember_nodes(&survey);
+        Ok(survey)
+    }
+
+    /// Keeps the roster current. A folder that can't be written still serves.
+    fn remember_nodes(&self, survey: &ClusterSurvey) {
+        let Ok(before) = self.folder.read_roster(&self.folder.domain) else { return };
+        let mut roster = before.clone();
+        roster.is_founded = true;
+        roster.nodes.extend(self.own_nodes(survey).map(|node| {
+            (
+                node.name.clone(),
+                RosterNode { peers: node.peer_address.clone(), edge: node.edge_address.clone() },
+            )
+        }));
+        if roster != before
+            && let Err(error) = self.folder.write_roster(&roster)
+        {
+            tracing::warn!(%error, "the addresses of the nodes are not remembered");
+        }
+    }
+
+    pub(super) fn own_nodes<'a>(
+        &'a self,
+        survey: &'a ClusterSurvey,
+    ) -> impl Iterator<Item = &'a KnownNode> {
+        survey.report.nodes.iter().filter(|node| node.domain == self.domain())
+    }
+
+    pub(super) fn find_node<'a>(
+        &'a self,
+        survey: &'a ClusterSurvey,
+        name: &NodeName,
+    ) -> Result<&'a KnownNode, OperationError> {
+        self.own_nodes(survey).find(|node| node.name == name.as_str()).ok_or_else(|| {
+            let names =
+                Vec::from_iter(self.own_nodes(survey).map(|node| node.name.as_str())).join(", ");
+            OperationError::refused(format!(
+                "domain {} has no node {name}, only {names}",
+                self.domain()
+            ))
+        })
+    }
+
+    async fn send(&self, address: &HostAddress, action: Action) -> Result<(), OperationError> {
+        let answer =
+            self.connect(address)?.apply(with_timeout(Operation { action: Some(action) })).await;
+        answer.map(drop).map_err(node_error(address))
+    }
+
+    /// Gives one node an order.
+    pub(super) async fn apply_at(
+        &self,
+        node: &KnownNode,
+        action: Action,
+    ) -> Result<(), OperationError> {
+        self.send(&node.edge_address.parse().map_err(OperationError::refused)?, action).await
+    }
+
+    /// Gives all nodes of the domain an order. One that fails does not keep it from the others.
+    pub(super) async fn apply_everywhere(
+        &self,
+        survey: &ClusterSurvey,
+        action: &Action,
+    ) -> Result<(), OperationError> {
+        let done = futures::future::join_all(
+            self.own_nodes(survey).map(|node| self.apply_at(node, action.clone())),
+        )
+        .await;
+        let failed =
+            Vec::from_iter(done.into_iter().filter_map(Result::err).map(|error| error.to_string()));
+        match failed.is_empty() {
+            true => Ok(()),
+            false => Err(OperationError::refused(format!(
+                "mend these nodes, and run the command again:\n  {}",
+                failed.join("\n  ")
+            ))),
+        }
+    }
+
+    /// Puts an order into the ledger, through any node.
+    pub(super) async fn state(&self, action: Action) -> Result<(), OperationError> {
+        let deadline = Instant::now() + STATEMENT_TIME_MAX;
+        loop {
+            match self.send(&self.fetch_report().await?.source, action.clone()).await {
+                Err(OperationError::Node {
+                    failure: Failure { kind: ErrorKind::Unavailable | ErrorKind::Uncertain, .. },
+                    ..
+                }) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                done => return done,
+            }
+        }
+    }
+
+    /// Waits until `find_obstacle` finds none.
+    pub(super) async fn wait_until(
+        &self,
+        find_obstacle: impl Fn(&ClusterSurvey) -> Option<String>,
+    ) -> Result<(), OperationError> {
+        let (deadline, mut told) = (Instant::now() + WAIT_MAX, String::new());
+        while let Some(obstacle) = find_obstacle(&self.fetch_report().await?) {
+            if Instant::now() > deadline {
+                return Err(OperationError::refused(format!(
+                    "{obstacle}: see `bailiwick status`, then run the command again"
+                )));
+            }
+            if obstacle != told {
+                eprintln!("waiting: {obstacle}");
+                told = obstacle;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}

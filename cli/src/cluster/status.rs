@@ -1,0 +1,174 @@
+//! `bailiwick status`: the cluster in words.
+
+use bailiwick_pages::console::reveal_controls;
+use bailiwick_proto::v1;
+
+use super::{OperationError, OperatorSession, print_line};
+
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+fn describe_node(node: &v1::NodeStatus) -> String {
+    let state = match (node.reachable, node.ready, node.draining) {
+        (false, ..) => "no answer",
+        (_, false, _) => "not ready",
+        (.., true) => "drained",
+        _ => "ready",
+    };
+    let days = |what: &str, seconds: Option<i64>| {
+        seconds.map(|seconds| format!("{what} {} days left", seconds / DAY_SECONDS))
+    };
+    let facts = [
+        days("certificate", node.certificate_seconds_left),
+        days("issuing key", node.issuer_seconds_left),
+        node.key_epoch.map(|epoch| format!("key epoch {epoch}")),
+    ];
+    let facts = Vec::from_iter(facts.into_iter().flatten()).join(", ");
+    format!("  {:<18} {:<12} {state:<10} {facts}", node.node, node.region).trim_end().to_owned()
+}
+
+fn describe_group(group: &v1::GroupStatus) -> String {
+    let count = |role: &str| group.members.iter().filter(|member| member.role == role).count();
+    let changing = if group.changing { "changing " } else { "" };
+    let applied = || group.members.iter().filter_map(|member| member.applied);
+    let lag = applied().max().unwrap_or_default() - applied().min().unwrap_or_default();
+    let leader = group
+        .leader
+        .as_ref()
+        .map_or_else(|| "no leader".to_owned(), |leader| format!("led by {leader}"));
+    format!(
+        "  {:<18} {leader}; {changing}voters {}, learners {}, lag {lag}",
+        group.group,
+        count("voter"),
+        count("learner")
+    )
+}
+
+/// Returns what somebody must mend, each with the mend.
+fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
+    let mut faults = status.placement_violations.clone();
+    for node in status.domains.iter().flat_map(|domain| &domain.nodes) {
+        let name = &node.node;
+        if node.reachable {
+            faults.extend(
+                node.pending.iter().chain(&node.warnings).map(|text| format!("{name}: {text}")),
+            );
+        } else {
+            faults.push(format!(
+                "{name} does not answer: read its log or /readyz, or run `bailiwick doctor` there; if it is lost, `bailiwick cluster replace {name}`"
+            ));
+        }
+    }
+    for group in &status.groups {
+        let voters = Vec::from_iter(group.members.iter().filter(|member| member.role == "voter"));
+        let is_silent = |member: &v1::MemberStatus| {
+            let mut nodes = status
+                .domains
+                .iter()
+                .filter(|domain| domain.domain == member.domain())
+                .flat_map(|domain| &domain.nodes);
+            nodes.any(|node| node.node == member.node && !node.reachable)
+        };
+        let silent_count = voters.iter().filter(|member| is_silent(member)).count();
+        if silent_count > 0 && (silent_count * 2 >= voters.len() || group.changing) {
+            faults.push(format!("{} has no quorum: start its voters; if they are lost, see `bailiwick cluster recover`", group.group));
+        }
+    }
+    faults
+}
+
+/// Returns what is worth knowing, although nothing is broken.
+fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
+    let mut notes = status.warnings.clone();
+    for domain in &status.domains {
+        if domain.nodes.len() < 3 {
+            notes.push(format!(
+                "domain {} has fewer than three nodes, so the loss of one can stop it",
+                domain.domain
+            ));
+        }
+        if domain.nodes.iter().any(|node| node.holds_upgrade) {
+            notes.push(format!("domain {} keeps the former release's rules until `bailiwick cluster finalize-upgrade`", domain.domain));
+        }
+    }
+    notes
+}
+
+fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String> {
+    let nodes = || status.domains.iter().flat_map(|domain| &domain.nodes);
+    let (ready, all) = (nodes().filter(|node| node.ready).count(), nodes().count());
+    let verdict = if faults.is_empty() { "is well" } else { "needs attention" };
+    let mut lines =
+        vec![format!("Cluster {} {verdict}: {ready} of {all} nodes are ready.", status.cluster)];
+    for domain in &status.domains {
+        lines.extend([String::new(), format!("Domain {}", domain.domain)]);
+        lines.extend(domain.nodes.iter().map(describe_node));
+    }
+    lines.extend([String::new(), "Groups".to_owned()]);
+    lines.extend(status.groups.iter().map(describe_group));
+    if status.placement_violations.is_empty() {
+        lines.push(
+            "  Every member of a users group stands in that group's domain, by its certificate."
+                .into(),
+        );
+    }
+    for (title, texts) in [("To mend", faults), ("Notes", &list_notes(status))] {
+        if !texts.is_empty() {
+            lines.extend([String::new(), title.to_owned()]);
+            lines.extend(texts.iter().map(|text| format!("  {text}")));
+        }
+    }
+    lines
+}
+
+impl OperatorSession {
+    pub(super) async fn show_status(&self, is_json: bool) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        let mut faults = list_faults(&survey.status);
+        if survey.status.domains.is_empty() {
+            faults.push(format!(
+                "{} has not joined a cluster yet: wait, or read its log",
+                survey.source
+            ));
+        }
+        match is_json {
+            true => print_line(serde_json::json!(survey.status)),
+            // Nodes of other domains have written some of the texts.
+            false => describe_cluster(&survey.status, &faults)
+                .iter()
+                .for_each(|line| print_line(reveal_controls(line))),
+        }
+        match faults.len() {
+            0 => Ok(()),
+            count => Err(OperationError::refused(format!("things to mend: {count}"))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_quorum_is_told_with_the_way_back() {
+        let voter = |node: &str| serde_json::json!({"node": node, "domain": "eu", "role": "voter"});
+        let status: v1::ClusterStatus = serde_json::from_value(serde_json::json!({
+            "cluster": "shop",
+            "domains": [{"domain": "eu", "nodes": [
+                {"node": "a", "reachable": true, "ready": true, "certificate_seconds_left": 3 * DAY_SECONDS + 5},
+                {"node": "b"},
+                {"node": "c"},
+            ]}],
+            "groups": [{"group": "users-eu-0", "members": [voter("a"), voter("b"), voter("c")]}],
+        }))
+        .unwrap();
+        let text = describe_cluster(&status, &list_faults(&status)).join("\n");
+        for words in [
+            "1 of 3 nodes",
+            "certificate 3 days left",
+            "cluster replace b",
+            "users-eu-0 has no quorum",
+        ] {
+            assert!(text.contains(words), "{text}");
+        }
+    }
+}

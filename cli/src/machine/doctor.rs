@@ -1,0 +1,169 @@
+//! `bailiwick doctor`: checks one machine, whether its process runs or not. It changes nothing.
+
+use std::fmt::Display;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bailiwick_net::certificates::ProcessCertificates;
+use bailiwick_net::resolve::find_name_problem;
+use bailiwick_net::token::{TokenSettings, TokenVerifier};
+use bailiwick_net::{ProcessIdentity, ProcessRole};
+use bailiwick_node::config::{NodeConfig, RawConfig};
+use bailiwick_node::operations::{DiskSpace, check_files};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_router::RouterConfig;
+use futures::future::join_all;
+
+use crate::cluster::{OperationError, print_line};
+
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DoctorArgs {
+    /// The configuration of the node or router. The default is the one that `join` has written.
+    #[arg(long)]
+    config: Option<PathBuf>,
+}
+
+/// Prints each check as it is made, and counts the problems.
+#[derive(Default)]
+struct Checklist {
+    problem_count: usize,
+}
+
+impl Checklist {
+    fn record(&mut self, sound: impl Display, problems: impl IntoIterator<Item = impl Display>) {
+        let count = problems
+            .into_iter()
+            .inspect(|problem| print_line(format_args!("MEND  {problem}")))
+            .count();
+        if count == 0 {
+            print_line(format_args!("ok    {sound}"));
+        }
+        self.problem_count += count;
+    }
+
+    fn check_certificates(
+        &mut self,
+        own: &Path,
+        trust: &Path,
+        role: ProcessRole,
+    ) -> Option<ProcessIdentity> {
+        let loaded = ProcessCertificates::load(own, trust)
+            .inspect_err(|error| self.record("", [error]))
+            .ok()?;
+        let identity = loaded.credentials.identity().clone();
+        let days = loaded.expiries().first().map_or(0, |own| own.seconds_left / 86_400);
+        let wrong_role = (identity.role != role)
+            .then(|| format!("the certificate is not that of a {role}: issue one with that role"));
+        let problems =
+            loaded.find_refusal().into_iter().chain(wrong_role).chain(loaded.list_warnings());
+        self.record(format_args!("the certificate of {identity} has {days} days left"), problems);
+        Some(identity)
+    }
+
+    async fn check_names(&mut self, addresses: Vec<&HostAddress>) {
+        let found = join_all(addresses.into_iter().map(find_name_problem)).await;
+        self.record(
+            "each name in the settings resolves to one machine",
+            found.into_iter().flatten(),
+        );
+    }
+
+    fn check_tokens(&mut self, tokens: TokenSettings) {
+        self.record("the settings of the login can be used", TokenVerifier::open(tokens).err());
+    }
+
+    async fn check_process(&mut self, mut admin: SocketAddr) {
+        if admin.ip().is_unspecified() {
+            admin.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let asked = async {
+            let client = reqwest::Client::builder().no_proxy().timeout(HEALTH_TIMEOUT).build()?;
+            client
+                .get(format!("http://{admin}/readyz"))
+                .send()
+                .await?
+                .json::<serde_json::Value>()
+                .await
+        };
+        let Ok(answer) = asked.await else {
+            return self.record(
+                "",
+                [format!(
+                    "nothing answers at {admin}: start the process, and read its log if it ends"
+                )],
+            );
+        };
+        let lists =
+            ["pending", "warnings"].into_iter().filter_map(|name| answer.get(name)?.as_array());
+        let problems = lists
+            .flatten()
+            .filter_map(|text| text.as_str())
+            .map(|text| format!("the process says: {text}"));
+        self.record("the process runs and is ready", problems);
+    }
+
+    async fn check_node(&mut self, config: NodeConfig) {
+        if let Some(identity) =
+            self.check_certificates(&config.credentials_dir, &config.trust_dir, ProcessRole::Node)
+        {
+            self.record(
+                "the keys and the data directory are this node's",
+                check_files(&config, &identity).await.err(),
+            );
+        }
+        if let Some(disk) = config.data_dir.ancestors().find_map(DiskSpace::measure) {
+            let sound = format!("the data disk has {} MiB free", disk.free_bytes >> 20);
+            self.record(sound, disk.find_problem().map(|problem| problem.text));
+        }
+        let seeds = config.seeds.iter().map(|seed| &seed.peer_address);
+        self.check_names(config.advertise_peers.iter().chain(seeds).collect()).await;
+        self.check_tokens(config.tokens);
+        self.check_process(config.listen_admin).await;
+    }
+
+    async fn check_router(&mut self, config: RouterConfig) {
+        self.check_certificates(&config.identity, &config.trust, ProcessRole::Router);
+        self.check_names(config.routing.seeds.iter().map(|node| &node.address).collect()).await;
+        self.check_tokens(config.tokens);
+        self.check_process(config.admin_listen).await;
+    }
+}
+
+impl DoctorArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        let usual = [
+            "/etc/bailiwick/node.toml",
+            "/etc/bailiwick/router.toml",
+            "/etc/bailiwick-router/router.toml",
+        ]
+        .map(PathBuf::from);
+        let file = self.config.or_else(|| usual.into_iter().find(|file| file.exists()));
+        let file = file.ok_or_else(|| {
+            OperationError::refused(
+                "this machine has not joined: name a configuration with --config",
+            )
+        })?;
+        let text = std::fs::read_to_string(&file)
+            .map_err(bailiwick_net::secret::FileError::io("read", &file))?;
+        let mut list = Checklist::default();
+        // Only a router has a location.
+        if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("location")) {
+            let config = bailiwick_router::RawConfig::read(&file).and_then(RouterConfig::try_from);
+            list.check_router(config.map_err(OperationError::refused)?).await;
+        } else {
+            list.check_node(
+                RawConfig::load(&file)
+                    .and_then(NodeConfig::try_from)
+                    .map_err(OperationError::refused)?,
+            )
+            .await;
+        }
+        match list.problem_count {
+            0 => Ok(()),
+            count => Err(OperationError::refused(format!("things to mend: {count}"))),
+        }
+    }
+}

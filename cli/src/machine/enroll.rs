@@ -1,0 +1,113 @@
+//! Trades an invitation for a certificate and the domain's keys.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_net::certificates::CertificateAuthority;
+use bailiwick_net::clock::system_clock;
+use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
+use bailiwick_net::tls::PeerVerifier;
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
+use bailiwick_proto::edge::{Founding, JoinAnswer, JoinRequest};
+use bailiwick_proto::failure::Failure;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::OperationError;
+
+/// The machines of a domain may all start at once, so the first node gets this long.
+const WAIT_MAX: Duration = Duration::from_secs(300);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+
+fn format_time(time: UnixMillis) -> String {
+    jiff::Timestamp::from_second(time.0 / 1000).map(|time| time.to_string()).unwrap_or_default()
+}
+
+/// Checks that the invitation holds by this machine's clock.
+pub(super) fn check_validity(invited: &TlsCredentials) -> Result<(), OperationError> {
+    let now = system_clock();
+    let Some(own) = invited
+        .details()
+        .into_iter()
+        .next()
+        .filter(|own| !(own.not_before..=own.not_after).contains(&now))
+    else {
+        return Ok(());
+    };
+    let (end, shown) = (format_time(own.not_after), format_time(now));
+    Err(OperationError::refused(match now > own.not_after {
+        true => format!(
+            "the invitation ended at {end}, and this machine's clock says {shown}: make a new one with `bailiwick cluster invite`"
+        ),
+        false => format!(
+            "this machine's clock says {shown}, long before the invitation was made: set the clock"
+        ),
+    }))
+}
+
+/// The first node of a domain certifies itself, with the issuing key in its invitation.
+pub(super) fn answer_founder(
+    founding: &Founding,
+    identity: &ProcessIdentity,
+    public_key: &[u8],
+    lifetime: Duration,
+) -> Result<JoinAnswer, OperationError> {
+    let Founding { issuer, secrets, domains, nodes, .. } = founding.clone();
+    let issuer = CertificateAuthority::from_issuer(&issuer.unwrap_or_default())?;
+    let credentials = Some(issuer.certify_key(identity, public_key, UnixMillis(0), lifetime)?);
+    Ok(JoinAnswer { ask_instead: String::new(), credentials, domains, nodes, secrets })
+}
+
+/// Asks the contacts in turn, until the node with the issuing key answers or refuses.
+pub(super) async fn ask_issuer(
+    contacts: &[String],
+    invited: TlsCredentials,
+    bundle: &TrustBundle,
+    public_key: Vec<u8>,
+) -> Result<JoinAnswer, OperationError> {
+    let nodes = ExpectedPeer::RoleInDomain(ProcessRole::Node, invited.identity().domain.clone());
+    let channels =
+        ChannelFactory::new(PeerVerifier::new(bundle)?, Arc::new(invited), CONNECT_TIMEOUT);
+    let (deadline, mut told) = (Instant::now() + WAIT_MAX, Vec::new());
+    loop {
+        let mut queue = VecDeque::from_iter(contacts.iter().map(|contact| (contact.clone(), true)));
+        while let Some((contact, may_refer)) = queue.pop_front() {
+            let address: HostAddress = contact.parse().map_err(OperationError::refused)?;
+            let mut request = tonic::Request::new(JoinRequest { public_key: public_key.clone() });
+            request.set_timeout(CALL_TIMEOUT);
+            let answer = EnrollmentClient::new(channels.create_channel(address, nodes.clone())?)
+                .join(request)
+                .await;
+            match answer.map(tonic::Response::into_inner).map_err(status_to_failure) {
+                Ok(answer) if answer.ask_instead.is_empty() => return Ok(answer),
+                Ok(answer) if may_refer => queue.push_front((answer.ask_instead, false)),
+                Ok(_) => {}
+                Err(Failure {
+                    kind: ErrorKind::Unavailable | ErrorKind::Uncertain,
+                    message,
+                    ..
+                }) => {
+                    let reason = format!("{contact}: {message}");
+                    if !told.contains(&reason) {
+                        tracing::info!("waiting for the cluster; {reason}");
+                        told.push(reason);
+                    }
+                }
+                Err(failure) => return Err(OperationError::Node { address: contact, failure }),
+            }
+        }
+        if Instant::now() > deadline {
+            let reasons = told.join("\n  ");
+            return Err(OperationError::refused(format!(
+                "no node has let this machine in. Check the names, port and clocks, and that the invitation is not revoked:\n  {reasons}"
+            )));
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}

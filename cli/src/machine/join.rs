@@ -1,0 +1,263 @@
+//! `bailiwick join`: this machine makes its key, gets its certificate, writes its files and serves.
+//!
+//! Every step can be repeated. The mark of the invitation is written last, and with it the command only serves.
+
+use std::fs::{self, Permissions};
+use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use bailiwick_ledger::{OWNERS_FILE, sha256_hex};
+use bailiwick_net::certificates::{NewKey, write_credentials};
+use bailiwick_net::resolve::find_name_problem;
+use bailiwick_net::secret::{self, FileError};
+use bailiwick_net::{ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
+use bailiwick_node::operations::ISSUER_DIR;
+use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
+
+use super::enroll::{answer_founder, ask_issuer, check_validity};
+use super::settings::{
+    IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
+    parse_node_config,
+};
+use crate::cluster::invitation::line_to_invitation;
+use crate::cluster::{JWKS_FILE, OperationError, read_or_empty};
+use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
+
+/// The file that names the invitation with which the folder was made.
+const MARK_FILE: &str = "joined";
+/// The machine's key until it has a certificate. The invitation admits only the first key that uses it.
+const PENDING_KEY_FILE: &str = "joining.key";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct JoinArgs {
+    /// The line of `bailiwick cluster invite`. Other users of the machine can see an argument; a file is safer.
+    #[arg(required_unless_present = "invitation_file", conflicts_with = "invitation_file")]
+    line: Option<String>,
+    /// A file with that line.
+    #[arg(long)]
+    invitation_file: Option<PathBuf>,
+    /// The folder for settings, certificates and keys. It must stay writable.
+    #[arg(long, default_value = "/etc/bailiwick")]
+    dir: PathBuf,
+    /// The folder for a node's data, best on a disk of its own.
+    #[arg(long, default_value = "/var/lib/bailiwick")]
+    data_dir: PathBuf,
+    /// The name under which others reach this machine. The default is the invitation's, or else the host name.
+    #[arg(long)]
+    host: Option<String>,
+    /// The IP address to listen on.
+    #[arg(long, default_value = "0.0.0.0")]
+    bind: IpAddr,
+    /// Only write the files, for a service that starts afterwards.
+    #[arg(long)]
+    no_serve: bool,
+    #[command(flatten)]
+    process: ProcessArgs,
+}
+
+fn write_file(path: &Path, text: &str) -> Result<(), FileError> {
+    secret::replace_public_file(path, text.as_bytes())
+}
+
+/// Kubernetes gives the files of a volume to a group at each mount, and the node refuses such keys.
+fn close_secrets(dir: &Path) {
+    let identity = dir.join(IDENTITY_DIR);
+    let keys =
+        fs::read_dir(dir.join("keys")).into_iter().flatten().flatten().map(|entry| entry.path());
+    let others = [
+        identity.join("key.pem"),
+        identity.join(ISSUER_DIR).join("key.pem"),
+        dir.join("cluster.key"),
+        dir.join(PENDING_KEY_FILE),
+    ];
+    // A file that stays open is named by the start of the node.
+    keys.chain(others)
+        .for_each(|path| drop(fs::set_permissions(path, Permissions::from_mode(0o600))));
+}
+
+impl JoinArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        let stop = prepare_process(&self.process)?;
+        let line = match (&self.line, &self.invitation_file) {
+            (_, Some(file)) => fs::read_to_string(file).map_err(FileError::io("read", file))?,
+            (line, None) => line.clone().unwrap_or_default(),
+        };
+        let (invitation, invited) = line_to_invitation(&line)?;
+        let role = invited
+            .identity()
+            .role
+            .invited_as()
+            .ok_or_else(|| OperationError::refused("the line invites nobody"))?;
+        let joiner = Joiner {
+            layout: self.choose_layout(&invitation)?,
+            identity: ProcessIdentity { role, ..invited.identity().clone() },
+            invitation,
+        };
+        let (config, mark) = (joiner.config_file(), joiner.layout.dir.join(MARK_FILE));
+        let key =
+            invited.details().first().map(|own| sha256_hex(&own.public_key)).unwrap_or_default();
+        close_secrets(&joiner.layout.dir);
+        if read_or_empty(&mark)?.trim() != key {
+            let Some(joined) = stop.run_until_cancelled(joiner.enroll(invited)).await else {
+                return Ok(());
+            };
+            joined?;
+            write_file(&mark, &key)?;
+            let _ = fs::remove_file(joiner.layout.dir.join(PENDING_KEY_FILE));
+            tracing::info!(
+                "{} has joined; `bailiwick {role} --config {}` starts it",
+                joiner.identity.name,
+                config.display()
+            );
+        }
+        match (self.no_serve, role) {
+            (true, _) => Ok(()),
+            (false, ProcessRole::Node) => Ok(serve_node(&config, &self.process, stop).await?),
+            (false, _) => Ok(serve_router(&config, stop).await?),
+        }
+    }
+
+    fn choose_layout(&self, invitation: &Invitation) -> Result<MachineLayout, OperationError> {
+        let absolute = |path: &Path| std::path::absolute(path).map_err(FileError::io("find", path));
+        let (dir, data_dir) = (absolute(&self.dir)?, absolute(&self.data_dir)?);
+        if dir.starts_with(&data_dir) {
+            return Err(OperationError::refused(
+                "--dir can't be inside --data-dir, or a copy of the data would have the keys",
+            ));
+        }
+        let told =
+            self.host.clone().or(Some(invitation.host.clone()).filter(|host| !host.is_empty()));
+        let host = told
+            .unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
+        Ok(MachineLayout { dir, data_dir, host, bind: self.bind })
+    }
+}
+
+struct Joiner {
+    layout: MachineLayout,
+    identity: ProcessIdentity,
+    invitation: Invitation,
+}
+
+impl Joiner {
+    fn config_file(&self) -> PathBuf {
+        self.layout.dir.join(format!("{}.toml", self.identity.role))
+    }
+
+    /// Checks all that could fail here, before the invitation is used up. Returns the trust so far.
+    async fn check_machine(&self) -> Result<TrustBundle, OperationError> {
+        let (dir, trust) = (&self.layout.dir, self.layout.dir.join(TRUST_DIR));
+        fs::create_dir_all(dir).map_err(FileError::io("create", dir))?;
+        let other = TlsCredentials::load(&dir.join(IDENTITY_DIR))
+            .ok()
+            .filter(|own| *own.identity() != self.identity);
+        if let Some(other) = other {
+            return Err(OperationError::refused(format!(
+                "{} belongs to {}: name another --dir, or empty it",
+                dir.display(),
+                other.identity()
+            )));
+        }
+        if self.identity.role == ProcessRole::Node {
+            let data = &self.layout.data_dir;
+            fs::create_dir_all(data).map_err(FileError::io("create", data))?;
+            tempfile::tempfile_in(data).map_err(FileError::io("write into", data))?;
+            let [own, _] = advertised_addresses(&self.layout.host, self.invitation.port)?;
+            if let Some(problem) = find_name_problem(&own).await {
+                tracing::warn!("{problem}; or join with --host");
+            }
+        }
+        let known = match trust.is_dir() {
+            true => TrustBundle::load(&trust)?,
+            false => {
+                TrustBundle { cluster: self.identity.cluster.clone(), domains: Default::default() }
+            }
+        };
+        Ok(known.with_entries(self.invitation.domain.as_slice())?)
+    }
+
+    async fn enroll(&self, invited: TlsCredentials) -> Result<(), OperationError> {
+        check_validity(&invited)?;
+        let (bundle, pending) =
+            (self.check_machine().await?, self.layout.dir.join(PENDING_KEY_FILE));
+        if !pending.exists() {
+            secret::replace(&pending, &NewKey::generate()?.private_key())?;
+        }
+        let key = NewKey::from_der(secret::read(&pending)?.expose())?;
+        let answer = match &self.invitation.founding {
+            Some(founding) => {
+                let config =
+                    parse_node_config(self.layout.build_node_config(&self.invitation, &[])?)?;
+                answer_founder(
+                    founding,
+                    &self.identity,
+                    &key.public_key(),
+                    config.cluster.certificate_lifetime,
+                )?
+            }
+            None => {
+                ask_issuer(&self.invitation.contacts, invited, &bundle, key.public_key()).await?
+            }
+        };
+        bundle.with_entries(&answer.domains)?.save(&self.layout.dir.join(TRUST_DIR))?;
+        self.write_config(&answer).await?;
+        let credentials =
+            Credentials { key: key.private_key(), ..answer.credentials.unwrap_or_default() };
+        write_credentials(&self.layout.dir.join(IDENTITY_DIR), &credentials)?;
+        Ok(self
+            .invitation
+            .founding
+            .as_ref()
+            .map_or(Ok(()), |founding| self.prepare_founding(founding))?)
+    }
+
+    /// Writes the keys and the settings. A machine that joins again keeps the settings that it has.
+    async fn write_config(&self, answer: &JoinAnswer) -> Result<(), OperationError> {
+        let (own, invitation) = (&self.identity, &self.invitation);
+        let mut nodes =
+            Vec::from_iter(answer.nodes.iter().filter(|node| {
+                node.name != own.name.as_str() || node.domain != own.domain.as_str()
+            }));
+        nodes.sort_by_key(|node| node.domain != own.domain.as_str());
+        let config = match own.role {
+            ProcessRole::Node => self.layout.build_node_config(invitation, &nodes)?,
+            _ => self.layout.build_router_config(invitation, &nodes)?,
+        };
+        if let Some(secrets) = &answer.secrets {
+            parse_node_config(config.clone())?.key_folder().import_secrets(secrets).await?;
+        }
+        if !invitation.jwks.is_empty() {
+            write_file(&self.layout.dir.join(JWKS_FILE), &invitation.jwks)?;
+        }
+        if !self.config_file().exists() {
+            write_file(
+                &self.config_file(),
+                &format!("# `bailiwick config {}` explains every setting.\n{config}", own.role),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn prepare_founding(&self, founding: &Founding) -> Result<(), FileError> {
+        let (dir, policies) = (&self.layout.dir, self.layout.dir.join(POLICIES_DIR));
+        write_credentials(
+            &dir.join(IDENTITY_DIR).join(ISSUER_DIR),
+            &founding.issuer.clone().unwrap_or_default(),
+        )?;
+        if !founding.owners.is_empty() {
+            write_file(&dir.join(TRUST_DIR).join(OWNERS_FILE), &founding.owners)?;
+        }
+        // Packs that the operator has put there stay as they are.
+        if !policies.exists() {
+            fs::create_dir(&policies).map_err(FileError::io("create", &policies))?;
+            crate::dev::packs::TEXTS
+                .iter()
+                .try_for_each(|(name, text)| write_file(&policies.join(name), text))?;
+        }
+        write_file(
+            &dir.join(PERMIT_FILE),
+            "The node deletes this file once it has founded its groups.\n",
+        )
+    }
+}

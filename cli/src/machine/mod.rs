@@ -1,0 +1,12 @@
+//! The commands that run on a machine of the cluster, besides `node` and `router`.
+
+mod doctor;
+mod enroll;
+mod example_config;
+mod join;
+mod settings;
+
+pub(crate) use doctor::DoctorArgs;
+pub(crate) use example_config::ExampleArgs;
+pub(crate) use join::JoinArgs;
+pub(crate) use settings::{advertised_addresses, check_settings};

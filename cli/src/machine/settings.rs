@@ -1,0 +1,171 @@
+//! The configuration that `join` writes: the domain's settings, and the files and addresses of this machine.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use bailiwick_node::config::{NodeConfig, RawConfig};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::{Invitation, KnownNode};
+use toml::{Table, Value};
+
+use crate::cluster::{JWKS_FILE, OperationError};
+
+const NODE_PORT: u16 = 7000;
+const ROUTER_PORT: u16 = 8080;
+pub(super) const IDENTITY_DIR: &str = "identity";
+pub(super) const TRUST_DIR: &str = "trust";
+pub(super) const POLICIES_DIR: &str = "policies";
+pub(super) const PERMIT_FILE: &str = "may-found";
+
+/// Returns the ports for peers, for routers and for health.
+fn node_ports(first: u32) -> [u16; 3] {
+    let first = u16::try_from(first).ok().filter(|port| *port > 0).unwrap_or(NODE_PORT);
+    [0, 100, 200].map(|offset| first.saturating_add(offset))
+}
+
+/// Returns the addresses of a node for peers and for routers.
+pub(crate) fn advertised_addresses(
+    host: &str,
+    first_port: u32,
+) -> Result<[HostAddress; 2], OperationError> {
+    let [peers, edge, _] = node_ports(first_port);
+    let join = |port| {
+        HostAddress::from_host(host, port).map_err(|_| {
+            OperationError::refused(format!(
+                "--host: `{host}` is no host name or IP address; a port goes into --port"
+            ))
+        })
+    };
+    Ok([join(peers)?, join(edge)?])
+}
+
+/// The places and addresses of one machine.
+pub(super) struct MachineLayout {
+    pub(super) dir: PathBuf,
+    pub(super) data_dir: PathBuf,
+    pub(super) host: String,
+    pub(super) bind: IpAddr,
+}
+
+fn table<const N: usize>(entries: [(&str, String); N]) -> Table {
+    entries.into_iter().map(|(key, value)| (key.to_owned(), Value::from(value))).collect()
+}
+
+/// Adds `values` to the table `name`, unless the domain's settings have them.
+fn fill_table(settings: &mut Table, name: &str, values: Table) {
+    if let Some(own) = settings.entry(name).or_insert(Table::new().into()).as_table_mut() {
+        for (key, value) in values {
+            own.entry(key).or_insert(value);
+        }
+    }
+}
+
+impl MachineLayout {
+    fn path(&self, name: &str) -> String {
+        self.dir.join(name).to_string_lossy().into_owned()
+    }
+
+    /// The port that asks for no certificate stays on the machine, until a setting opens it.
+    fn admin_address(&self, port: u16) -> String {
+        SocketAddr::new(
+            if self.bind.is_loopback() { self.bind } else { Ipv4Addr::LOCALHOST.into() },
+            port,
+        )
+        .to_string()
+    }
+
+    fn read_settings(&self, invitation: &Invitation) -> Result<Table, OperationError> {
+        let mut settings: Table = invitation.settings.parse().map_err(OperationError::refused)?;
+        if !invitation.jwks.is_empty() {
+            fill_table(&mut settings, "tokens", table([("jwks", self.path(JWKS_FILE))]));
+        }
+        Ok(settings)
+    }
+
+    pub(super) fn build_node_config(
+        &self,
+        invitation: &Invitation,
+        seeds: &[&KnownNode],
+    ) -> Result<Table, OperationError> {
+        let mut config = self.read_settings(invitation)?;
+        config.extend(table([
+            ("data_dir", self.data_dir.to_string_lossy().into_owned()),
+            ("keys_dir", self.path("keys")),
+            ("cluster_key", self.path("cluster.key")),
+            ("credentials_dir", self.path(IDENTITY_DIR)),
+            ("trust_dir", self.path(TRUST_DIR)),
+        ]));
+        if invitation.founding.is_some() {
+            config.entry("policies_dir").or_insert(self.path(POLICIES_DIR).into());
+        }
+        let ([peers, edge, admin], listen) =
+            (node_ports(invitation.port), |port| SocketAddr::new(self.bind, port).to_string());
+        fill_table(
+            &mut config,
+            "listen",
+            table([
+                ("peers", listen(peers)),
+                ("edge", listen(edge)),
+                ("admin", self.admin_address(admin)),
+            ]),
+        );
+        let [peers, edge] =
+            advertised_addresses(&self.host, invitation.port)?.map(|address| address.to_string());
+        fill_table(&mut config, "advertise", table([("peers", peers), ("edge", edge)]));
+        fill_table(&mut config, "cluster", table([("founding_permit", self.path(PERMIT_FILE))]));
+        let seeds = seeds
+            .iter()
+            .map(|node| table([("name", node.name.clone()), ("peers", node.peer_address.clone())]));
+        config.insert("seeds".into(), Vec::from_iter(seeds).into());
+        Ok(config)
+    }
+
+    pub(super) fn build_router_config(
+        &self,
+        invitation: &Invitation,
+        nodes: &[&KnownNode],
+    ) -> Result<Table, OperationError> {
+        let port =
+            u16::try_from(invitation.port).ok().filter(|port| *port > 0).unwrap_or(ROUTER_PORT);
+        let mut config = table([
+            ("listen", SocketAddr::new(self.bind, port).to_string()),
+            ("admin_listen", self.admin_address(port.saturating_add(1000))),
+            ("location", invitation.location.clone()),
+            ("identity", self.path(IDENTITY_DIR)),
+            ("trust", self.path(TRUST_DIR)),
+        ]);
+        config.extend(self.read_settings(invitation)?.remove_entry("tokens"));
+        let nodes = nodes.iter().map(|node| {
+            let KnownNode { name, domain, region, edge_address, .. } = KnownNode::clone(node);
+            table([
+                ("name", name),
+                ("domain", domain),
+                ("region", region),
+                ("address", edge_address),
+            ])
+        });
+        config.insert("nodes".into(), Vec::from_iter(nodes).into());
+        Ok(config)
+    }
+}
+
+pub(super) fn parse_node_config(config: Table) -> Result<NodeConfig, OperationError> {
+    let raw: RawConfig = config.try_into().map_err(OperationError::refused)?;
+    raw.try_into().map_err(OperationError::refused)
+}
+
+/// Checks that a node would start with a domain's settings.
+pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), OperationError> {
+    let (settings, jwks) =
+        (settings.to_owned(), if has_jwks { "{}".into() } else { String::new() });
+    let layout = MachineLayout {
+        dir: PathBuf::new(),
+        data_dir: PathBuf::new(),
+        host: "node".into(),
+        bind: Ipv4Addr::LOCALHOST.into(),
+    };
+    parse_node_config(
+        layout.build_node_config(&Invitation { settings, jwks, ..Invitation::default() }, &[])?,
+    )
+    .map(drop)
+}

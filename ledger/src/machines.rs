@@ -1,0 +1,184 @@
+//! A domain's statements about its machines: drained and removed nodes, admitted keys, revoked certificates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::{DomainId, NodeId, NodeName};
+use bailiwick_proto::edge::Revocation;
+use bailiwick_proto::store::machine_change::Change;
+use bailiwick_proto::store::{MachineChange, NamedKey};
+
+use crate::ledger::StatementOrigin;
+use crate::refusal::require;
+use crate::{Ledger, LedgerRefusal};
+
+/// The length of a SHA-256.
+const KEY_HASH_BYTES: usize = 32;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MachineRecords {
+    draining: BTreeSet<NodeId>,
+    revocations: Vec<Revocation>,
+    /// The key with which each node or router last joined. Only this key gets its certificate renewed.
+    admitted_keys: BTreeMap<NodeId, Vec<u8>>,
+    /// The key that used each invitation.
+    used_invitations: BTreeMap<(DomainId, Vec<u8>), Vec<u8>>,
+    /// All issuing keys of each domain, the newest last.
+    issuers: BTreeMap<DomainId, Vec<NamedKey>>,
+}
+
+fn parse_name(domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
+    let name = name.parse().map_err(|error| LedgerRefusal::invalid("name", error))?;
+    Ok(NodeId { name, domain: domain.clone() })
+}
+
+fn conflict(words: impl Into<String>) -> LedgerRefusal {
+    LedgerRefusal::Conflict(words.into())
+}
+
+impl Ledger {
+    pub(crate) fn check_machine_change(
+        &self,
+        domain: &DomainId,
+        change: &MachineChange,
+    ) -> Result<(), LedgerRefusal> {
+        let stated = LedgerRefusal::AlreadyStated;
+        match change.change.as_ref().ok_or(LedgerRefusal::NewerRelease)? {
+            Change::Drain(name) => {
+                require(!self.is_draining(&self.find_node(domain, name)?), stated)
+            }
+            Change::Resume(name) => {
+                require(self.is_draining(&self.find_node(domain, name)?), stated)
+            }
+            Change::Remove(name) => self.check_removal(domain, name),
+            Change::RevokeName(name) => parse_name(domain, name).map(drop),
+            Change::RevokeKey(key) => {
+                require(!self.is_key_revoked(domain, key), stated)?;
+                self.check_key(domain, key)
+            }
+            Change::Admit(new) => {
+                parse_name(domain, &new.name)?;
+                self.check_key(domain, &new.key)?;
+                match self.machines.used_invitations.get(&(domain.clone(), new.invitation.clone()))
+                {
+                    Some(key) if *key == new.key => Err(stated),
+                    Some(_) => Err(conflict(
+                        "another machine has used this invitation; make a new one with `bailiwick cluster invite`",
+                    )),
+                    None => Ok(()),
+                }
+            }
+            Change::AppointIssuer(new) => {
+                require(self.issuers_of(domain).iter().all(|known| known.key != new.key), stated)?;
+                self.find_node(domain, &new.name)?;
+                self.check_key(domain, &new.key)
+            }
+        }
+    }
+
+    fn find_node(&self, domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
+        let node = parse_name(domain, name)?;
+        let words = format!("domain {domain} has no node {name}; `bailiwick status` lists them");
+        require(self.nodes().contains_key(&node), conflict(words)).map(|()| node)
+    }
+
+    fn check_removal(&self, domain: &DomainId, name: &str) -> Result<(), LedgerRefusal> {
+        let node = parse_name(domain, name)?;
+        let is_gone = !self.nodes().contains_key(&node) && self.retired_ids(&node).next().is_some();
+        require(!is_gone, LedgerRefusal::AlreadyStated)?;
+        self.find_node(domain, name)?;
+        let has_others = self.nodes().keys().any(|other| other.domain == *domain && *other != node);
+        let words = format!("{name} has the last copy of the users of {domain}; add a node first");
+        require(has_others, conflict(words))
+    }
+
+    fn check_key(&self, domain: &DomainId, key: &[u8]) -> Result<(), LedgerRefusal> {
+        require(key.len() == KEY_HASH_BYTES, LedgerRefusal::invalid("key", "it is no SHA-256"))?;
+        require(!self.is_key_revoked(domain, key), conflict("this key was revoked"))
+    }
+
+    pub(crate) fn record_machine_change(
+        &mut self,
+        origin: &StatementOrigin,
+        change: MachineChange,
+    ) -> Option<()> {
+        let (domain, records) = (&origin.domain, &mut self.machines);
+        let node = |name: &str| parse_name(domain, name).ok();
+        let revoked =
+            Revocation { domain: domain.to_string(), at_ms: origin.at.0, ..Revocation::default() };
+        match change.change? {
+            Change::Drain(name) => drop(records.draining.insert(node(&name)?)),
+            Change::Resume(name) => drop(records.draining.remove(&node(&name)?)),
+            Change::Remove(name) => {
+                records.draining.remove(&node(&name)?);
+                self.registry.remove_node(&node(&name)?);
+            }
+            Change::RevokeName(name) => {
+                // With the key and the used invitation, a thief could otherwise ask for a newer certificate.
+                let key = records.admitted_keys.remove(&node(&name)?);
+                records.revocations.extend(key.map(|key| Revocation { key, ..revoked.clone() }));
+                records.revocations.push(Revocation { name, ..revoked });
+            }
+            Change::RevokeKey(key) => {
+                // A thief of an issuing key certifies keys of their own. The admitted ones need not end with it.
+                let is_issuer = records
+                    .issuers
+                    .get(domain)
+                    .is_some_and(|all| all.iter().any(|issuer| issuer.key == key));
+                let admitted = records
+                    .admitted_keys
+                    .iter()
+                    .filter(|(process, _)| is_issuer && process.domain == *domain);
+                let spared = admitted
+                    .map(|(process, key)| (process.name.to_string(), key.clone()))
+                    .collect();
+                records.revocations.push(Revocation { key, spared, ..revoked });
+            }
+            Change::Admit(new) => {
+                records.admitted_keys.insert(node(&new.name)?, new.key.clone());
+                records.used_invitations.insert((domain.clone(), new.invitation), new.key);
+            }
+            Change::AppointIssuer(new) => {
+                records.issuers.entry(domain.clone()).or_default().push(new)
+            }
+        }
+        Some(())
+    }
+
+    /// Returns whether an operator has drained a node.
+    #[must_use]
+    pub fn is_draining(&self, node: &NodeId) -> bool {
+        self.machines.draining.contains(node)
+    }
+
+    /// Returns the Raft ids that a node had before it was wiped, replaced or removed.
+    pub fn retired_ids(&self, node: &NodeId) -> impl Iterator<Item = u64> {
+        let former = self.registry.former_ids.iter();
+        former.filter(move |(_, holder)| *holder == node).map(|(id, _)| *id)
+    }
+
+    /// Returns the revocations of all domains.
+    #[must_use]
+    pub fn revocations(&self) -> &[Revocation] {
+        &self.machines.revocations
+    }
+
+    /// Returns whether a domain has revoked the public key with this hash.
+    #[must_use]
+    pub fn is_key_revoked(&self, domain: &DomainId, key: &[u8]) -> bool {
+        let mut own = self.revocations().iter().filter(|known| known.domain == domain.as_str());
+        own.any(|known| known.name.is_empty() && known.key == key)
+    }
+
+    /// Returns the hash of the key with which a node or router last joined.
+    #[must_use]
+    pub fn admitted_key(&self, domain: &DomainId, name: &NodeName) -> Option<&[u8]> {
+        let process = NodeId { name: name.clone(), domain: domain.clone() };
+        self.machines.admitted_keys.get(&process).map(Vec::as_slice)
+    }
+
+    /// Returns all issuing keys that a domain has had, the newest last.
+    #[must_use]
+    pub fn issuers_of(&self, domain: &DomainId) -> &[NamedKey] {
+        self.machines.issuers.get(domain).map_or(&[], Vec::as_slice)
+    }
+}

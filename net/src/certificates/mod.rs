@@ -1,0 +1,23 @@
+//! The life of certificates: who signs them, how a running process takes new ones, and how they are revoked.
+//!
+//! ```text
+//! root key (with the operator) ─ signs ─> operators, invitations, long-lived certificates
+//!                              └ signs ─> issuing key (on one node, some weeks) ─ signs ─> nodes, routers (some days)
+//! ```
+
+mod authority;
+mod credentials;
+mod details;
+mod file_stamps;
+mod open_connections;
+mod process;
+#[cfg(test)]
+mod tests;
+
+pub use authority::{CertificateAuthority, NewKey};
+pub use credentials::{CertificateCell, TlsCredentials, read_credentials, write_credentials};
+pub(crate) use details::is_chain_ended;
+pub use details::{CertificateDetails, hash_public_key};
+pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
+pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
+pub use process::{CertificateExpiry, ProcessCertificates};

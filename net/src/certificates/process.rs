@@ -1,0 +1,223 @@
+//! The certificates of a running node or router. They follow their files, and short-lived ones renew themselves.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
+use bailiwick_proto::edge::{Credentials, Issuer, RenewRequest};
+use tokio::time::{Instant, interval, timeout};
+
+use super::authority::BACKDATING_MS;
+use super::{
+    CertificateDetails, FILE_CHECK_INTERVAL, FileStamps, read_credentials, write_credentials,
+};
+use crate::clock::system_clock;
+use crate::grpc::{ChannelFactory, status_to_failure};
+use crate::tls::{PeerVerifier, TlsError};
+use crate::{ExpectedPeer, ProcessRole, TlsCredentials, TrustBundle};
+
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a renewal that failed.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(5);
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+type UpkeepResult = Result<(), Box<dyn Error + Send + Sync>>;
+
+/// The end of a certificate that the process depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CertificateExpiry {
+    /// `own`, `issuer` or `root`.
+    pub certificate: &'static str,
+    /// The time until its end.
+    pub seconds_left: i64,
+}
+
+#[derive(Default)]
+struct UpkeepState {
+    issuer: Option<Issuer>,
+    reload_failure: Option<String>,
+    renewal_failure: Option<String>,
+}
+
+/// The credentials and the trust of a running process.
+pub struct ProcessCertificates {
+    /// The process's own certificate and key.
+    pub credentials: Arc<TlsCredentials>,
+    /// Verifies the certificates of peers.
+    pub verifier: Arc<PeerVerifier>,
+    credentials_dir: PathBuf,
+    trust_dir: PathBuf,
+    state: Mutex<UpkeepState>,
+}
+
+impl ProcessCertificates {
+    /// Reads the two folders.
+    ///
+    /// # Errors
+    /// [`TlsError`], which names the wrong file.
+    pub fn load(credentials_dir: &Path, trust_dir: &Path) -> Result<Self, TlsError> {
+        Ok(Self {
+            credentials: Arc::new(TlsCredentials::load(credentials_dir)?),
+            verifier: PeerVerifier::new(&TrustBundle::load(trust_dir)?)?,
+            credentials_dir: credentials_dir.to_owned(),
+            trust_dir: trust_dir.to_owned(),
+            state: Mutex::default(),
+        })
+    }
+
+    fn lock_state(&self) -> MutexGuard<'_, UpkeepState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a factory of channels that show this process's certificate.
+    #[must_use]
+    pub fn channels(&self, connect_timeout: Duration) -> ChannelFactory {
+        ChannelFactory::new(
+            Arc::clone(&self.verifier),
+            Arc::clone(&self.credentials),
+            connect_timeout,
+        )
+    }
+
+    /// Names the node that renews certificates.
+    pub fn set_issuer(&self, issuer: Option<Issuer>) {
+        self.lock_state().issuer = issuer;
+    }
+
+    /// Reads the files again. After an error, what could not be read stays as it was.
+    ///
+    /// # Errors
+    /// The reason why a file can't be used.
+    pub fn reload(&self) -> UpkeepResult {
+        let own = self.credentials.identity();
+        let bundle = TrustBundle::load(&self.trust_dir)?;
+        if bundle.cluster != own.cluster || !bundle.domains.contains_key(&own.domain) {
+            return Err(
+                format!("{} lacks this process's own domain", self.trust_dir.display()).into()
+            );
+        }
+        self.verifier.replace_bundle(bundle)?;
+        self.adopt(&TlsCredentials::load(&self.credentials_dir)?)
+    }
+
+    fn adopt(&self, newer: &TlsCredentials) -> UpkeepResult {
+        if newer.identity() != self.credentials.identity() {
+            return Err(format!("the new certificate is that of {}", newer.identity()).into());
+        }
+        self.verifier.check_own(newer)?;
+        self.credentials.cell.replace(&newer.cell);
+        Ok(())
+    }
+
+    /// Follows the files, and renews the certificate when that is due. Runs until it is cancelled.
+    pub async fn maintain(self: Arc<Self>) {
+        let (mut ticks, mut read, mut next_try) =
+            (interval(FILE_CHECK_INTERVAL), FileStamps::default(), Instant::now());
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let stamps = FileStamps::read(&[&self.credentials_dir, &self.trust_dir]);
+            // A certificate may be refused only because it has not begun yet.
+            if stamps != read || self.lock_state().reload_failure.is_some() {
+                read = stamps;
+                self.lock_state().reload_failure = self.reload().err().map(|why| why.to_string());
+            }
+            let issuer = self.lock_state().issuer.clone();
+            let due =
+                issuer.filter(|issuer| is_due(&self.credentials.details(), issuer, system_clock()));
+            match due {
+                Some(_) if Instant::now() < next_try => {}
+                Some(issuer) => {
+                    let failure = self.renew(&issuer).await.err().map(|why| why.to_string());
+                    next_try = Instant::now() + RENEWAL_PAUSE;
+                    self.lock_state().renewal_failure = failure;
+                }
+                None => self.lock_state().renewal_failure = None,
+            }
+        }
+    }
+
+    async fn renew(&self, issuer: &Issuer) -> UpkeepResult {
+        let nodes = ExpectedPeer::RoleInDomain(
+            ProcessRole::Node,
+            self.credentials.identity().domain.clone(),
+        );
+        let address: HostAddress = issuer.address.parse()?;
+        let mut client =
+            EnrollmentClient::new(self.channels(RENEWAL_TIMEOUT).create_channel(address, nodes)?);
+        let answer = timeout(RENEWAL_TIMEOUT, client.renew(RenewRequest {})).await?;
+        let chain = answer.map_err(status_to_failure)?.into_inner().chain;
+        // The answer is checked first, so that a wrong one can't replace a good file.
+        let key = read_credentials(&self.credentials_dir)?.key;
+        self.adopt(&TlsCredentials::from_der(Credentials { chain: chain.clone(), key })?)?;
+        write_credentials(&self.credentials_dir, &Credentials { chain, key: Vec::new() })?;
+        tracing::info!("the certificate was renewed");
+        Ok(())
+    }
+
+    /// Returns the ends of the own certificate, of the issuing key that signed it, and of the domain's last root.
+    #[must_use]
+    pub fn expiries(&self) -> Vec<CertificateExpiry> {
+        let (bundle, now) = (self.verifier.trust().current(), system_clock());
+        let roots = bundle.domains.get(&self.credentials.identity().domain).into_iter();
+        let roots =
+            roots.flat_map(|trust| &trust.ca).filter_map(|root| CertificateDetails::from_der(root));
+        let root = roots.max_by_key(|root| root.not_after).map(|root| ("root", root));
+        let all = ["own", "issuer"].into_iter().zip(self.credentials.details()).chain(root);
+        all.map(|(certificate, details)| CertificateExpiry {
+            certificate,
+            seconds_left: details.seconds_left(now),
+        })
+        .collect()
+    }
+
+    /// Returns why peers refuse this process, and the mend.
+    #[must_use]
+    pub fn find_refusal(&self) -> Option<String> {
+        let refusal = self.verifier.check_own(&self.credentials).err()?;
+        Some(format!(
+            "peers refuse this process's certificate ({refusal}): check the clock, then give it a new \
+             certificate or a new invitation"
+        ))
+    }
+
+    /// Returns the things to put right before peers refuse this process.
+    #[must_use]
+    pub fn list_warnings(&self) -> Vec<String> {
+        let expiries = self.expiries();
+        let renews = expiries.iter().any(|end| end.certificate == "issuer");
+        let ends = expiries.iter().filter_map(|end| {
+            let (what, days_min, mend) = match end.certificate {
+                "own" if renews => ("the certificate", 0, "see why it is not renewed"),
+                "own" => ("the certificate", 30, "replace it with `bailiwick pki issue`"),
+                "issuer" => ("the issuing key", 14, "run `bailiwick cluster issuer`"),
+                _ => ("the domain's root", 180, "add a new one to trust.toml"),
+            };
+            let days = end.seconds_left / DAY_SECONDS;
+            (days < days_min).then(|| format!("{what} ends in {days} days: {mend}"))
+        });
+        let state = self.lock_state();
+        let reload = state
+            .reload_failure
+            .iter()
+            .map(|why| format!("changed certificate files are not used: {why}"));
+        let renewal = state.renewal_failure.iter().map(|why| {
+            format!("the certificate is not renewed ({why}): start the node with the issuing key, or run `bailiwick cluster issuer`")
+        });
+        ends.chain(reload).chain(renewal).collect()
+    }
+}
+
+/// A certificate of an issuing key is due after a third of its life, or once the domain has a newer issuing key.
+pub(super) fn is_due(chain: &[CertificateDetails], issuer: &Issuer, now: UnixMillis) -> bool {
+    let [own, signer, ..] = chain else { return false };
+    // One that follows a revocation is not backdated. If it is shorter than the backdating, its beginning counts.
+    let made = Some(own.not_before.0 + BACKDATING_MS).filter(|made| *made < own.not_after.0);
+    let made = made.unwrap_or(own.not_before.0);
+    let is_old = now.0 > made + (own.not_after.0 - made) / 3;
+    signer.key_hash() != issuer.key || is_old && own.not_after < signer.not_after
+}

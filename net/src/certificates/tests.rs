@@ -1,0 +1,145 @@
+//! Certificates are issued, change under a running process, and are revoked.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
+
+use super::process::is_due;
+use super::*;
+use crate::clock::system_clock;
+use crate::pki::{self, CertificateLifetimes};
+use crate::tls::PeerVerifier;
+use crate::{ProcessIdentity, TrustBundle};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+struct Domain {
+    dir: tempfile::TempDir,
+    root: CertificateAuthority,
+    issuer: CertificateAuthority,
+    verifier: Arc<PeerVerifier>,
+}
+
+fn identity(process: &str) -> ProcessIdentity {
+    format!("spiffe://demo/domain/eu/region/west/{process}").parse().unwrap()
+}
+
+fn certify(signer: &CertificateAuthority, process: &str) -> Credentials {
+    signer.create_credentials(&identity(process), &[], 6 * DAY).unwrap()
+}
+
+impl Domain {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (cluster, domain) = ("demo".parse().unwrap(), "eu".parse().unwrap());
+        let files =
+            pki::init_domain(dir.path(), &cluster, &domain, CertificateLifetimes::default())
+                .unwrap();
+        let root = CertificateAuthority::load_root(&dir.path().join("eu")).unwrap();
+        let issuer =
+            CertificateAuthority::from_issuer(&root.create_issuer("issuer", 56 * DAY).unwrap())
+                .unwrap();
+        let verifier = PeerVerifier::new(&TrustBundle::load(&files.trust).unwrap()).unwrap();
+        Self { dir, root, issuer, verifier }
+    }
+
+    fn accepts(&self, credentials: &Credentials) -> bool {
+        self.verifier.check_own(&TlsCredentials::from_der(credentials.clone()).unwrap()).is_ok()
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+}
+
+#[test]
+fn an_issuing_key_makes_nodes_but_no_operators_and_no_invitations() {
+    let eu = Domain::new();
+    for (process, may_be_issued) in
+        [("node/a", true), ("router/a", true), ("operator/a", false), ("invited-node/a", false)]
+    {
+        assert!(eu.accepts(&certify(&eu.root, process)), "{process}");
+        assert_eq!(eu.accepts(&certify(&eu.issuer, process)), may_be_issued, "{process}");
+    }
+}
+
+#[test]
+fn a_revocation_ends_the_old_certificates_of_one_name_in_one_domain() {
+    let eu = Domain::new();
+    let (a, b) = (certify(&eu.issuer, "node/a"), certify(&eu.issuer, "node/b"));
+    let is_cut = Arc::new(AtomicBool::new(false));
+    let (flag, chain) = (Arc::clone(&is_cut), a.chain.iter().cloned().map(Into::into).collect());
+    let _open = eu.verifier.guard_connection(chain, move || flag.store(true, Ordering::Relaxed));
+    let at = system_clock().plus_ms(-5000);
+    let revoke = |domain: &str, name: &str, key: Vec<u8>| {
+        eu.verifier.add_revocations(&[Revocation {
+            domain: domain.into(),
+            name: name.into(),
+            key,
+            at_ms: at.0,
+            spared: [("b".into(), CertificateDetails::from_der(&b.chain[0]).unwrap().key_hash())]
+                .into(),
+        }]);
+    };
+    revoke("us", "a", Vec::new());
+    assert!(eu.accepts(&a) && !is_cut.load(Ordering::Relaxed));
+    revoke("eu", "a", Vec::new());
+    assert!(!eu.accepts(&a) && eu.accepts(&b) && is_cut.load(Ordering::Relaxed));
+
+    let key = NewKey::generate().unwrap();
+    let later = eu
+        .issuer
+        .certify_key(&identity("node/a"), &key.public_key(), at.plus_ms(1000), DAY)
+        .unwrap();
+    assert!(eu.accepts(&Credentials { key: key.private_key(), ..later }));
+    revoke("eu", "", eu.issuer.details.key_hash());
+    assert!(eu.accepts(&b), "its key was admitted");
+    assert!(
+        !eu.accepts(&certify(&eu.issuer, "node/b")) && eu.accepts(&certify(&eu.root, "node/b"))
+    );
+}
+
+#[test]
+fn a_process_takes_a_new_certificate_but_keeps_its_own_over_a_wrong_one() {
+    let eu = Domain::new();
+    let write =
+        |credentials: &Credentials| write_credentials(&eu.path("own"), credentials).unwrap();
+    write(&certify(&eu.root, "node/a"));
+    let process = ProcessCertificates::load(&eu.path("own"), &eu.path("trust")).unwrap();
+    assert!(process.list_warnings()[0].contains("ends in 5 days"));
+    let first = process.credentials.details();
+    let half_written = Credentials { key: Vec::new(), ..certify(&eu.root, "node/a") };
+    for wrong in [half_written, certify(&eu.root, "node/b"), certify(&Domain::new().root, "node/a")]
+    {
+        write(&wrong);
+        assert!(process.reload().is_err());
+        assert_eq!(process.credentials.details(), first);
+    }
+    write(&certify(&eu.issuer, "node/a"));
+    process.reload().unwrap();
+    assert_eq!(
+        Vec::from_iter(process.expiries().iter().map(|end| end.certificate)),
+        ["own", "issuer", "root"]
+    );
+    assert_eq!((process.find_refusal(), process.list_warnings()), (None, vec![]));
+}
+
+#[test]
+fn a_certificate_is_due_after_a_third_of_its_life_or_with_a_new_issuing_key() {
+    let eu = Domain::new();
+    let due = |signer, key: Vec<u8>, hours: i64| {
+        let chain = TlsCredentials::from_der(certify(signer, "node/a")).unwrap().details();
+        is_due(
+            &chain,
+            &Issuer { address: String::new(), key },
+            system_clock().plus_ms(hours * 3_600_000),
+        )
+    };
+    let key = || eu.issuer.details.key_hash();
+    assert!(!due(&eu.issuer, key(), 47) && due(&eu.issuer, key(), 49));
+    assert!(due(&eu.issuer, vec![1], 0));
+    assert!(!due(&eu.root, key(), 100), "the operator replaces what the root has signed");
+}

@@ -1,0 +1,88 @@
+//! What a replica knows of its own age, and of its leader.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bailiwick_core::ids::UnixMillis;
+use tokio::time::Instant;
+
+use crate::environment::Clock;
+
+/// A moment by two clocks. The process's own clock stands still while the machine sleeps, and the wall clock may jump.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Moment {
+    uptime: Instant,
+    wall: UnixMillis,
+}
+
+impl Moment {
+    pub(super) fn earlier_by(self, age_ms: u32) -> Option<Self> {
+        let uptime = self.uptime.checked_sub(Duration::from_millis(age_ms.into()))?;
+        Some(Self { uptime, wall: self.wall.plus_ms(-i64::from(age_ms)) })
+    }
+}
+
+#[derive(Default)]
+struct FreshnessState {
+    /// The replica holds everything that was committed before this moment.
+    confirmed: Option<Moment>,
+    /// The last message of the present leader. On a leader, the last confirmation by its quorum.
+    leader_heard: Option<Instant>,
+    /// The last read that needed a fresh state, and the age of the state that it got.
+    last_read: Option<(Instant, Duration)>,
+}
+
+pub(super) struct Freshness {
+    clock: Clock,
+    state: Mutex<FreshnessState>,
+}
+
+impl Freshness {
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { clock, state: Mutex::default() }
+    }
+
+    fn lock_state(&self) -> MutexGuard<'_, FreshnessState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn now(&self) -> Moment {
+        Moment { uptime: Instant::now(), wall: (self.clock)() }
+    }
+
+    pub(super) fn confirm(&self, moment: Moment) {
+        let mut state = self.lock_state();
+        if state.confirmed.is_none_or(|known| known.uptime <= moment.uptime) {
+            state.confirmed = Some(moment);
+        }
+    }
+
+    /// Returns the time since the last confirmation, by the clock that says more.
+    pub(super) fn staleness(&self) -> Option<Duration> {
+        let confirmed = self.lock_state().confirmed?;
+        let by_wall_clock = u64::try_from((self.clock)().0.saturating_sub(confirmed.wall.0));
+        Some(
+            confirmed
+                .uptime
+                .elapsed()
+                .max(Duration::from_millis(by_wall_clock.unwrap_or_default())),
+        )
+    }
+
+    pub(super) fn hear_leader(&self) {
+        self.lock_state().leader_heard = Some(Instant::now());
+    }
+
+    pub(super) fn was_leader_heard(&self, within: Duration) -> bool {
+        self.lock_state().leader_heard.is_some_and(|at| at.elapsed() <= within)
+    }
+
+    pub(super) fn record_read(&self, age: Duration) {
+        self.lock_state().last_read = Some((Instant::now(), age));
+    }
+
+    /// Returns the age of the state at the last read, if there was one within that time.
+    pub(super) fn recent_read_age(&self, within: Duration) -> Option<Duration> {
+        self.lock_state().last_read.filter(|(at, _)| at.elapsed() <= within).map(|(_, age)| age)
+    }
+}

@@ -1,0 +1,79 @@
+//! A node that is drained or stops gives its groups to others. So no group has to wait for an election.
+
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_raft::types::{GroupMember, LogVersion};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::TransferLeaderRequest;
+
+use super::bootstrap::log_version_of;
+use super::{PeerStatuses, RaftGroup};
+
+/// The longest wait for the heir. After that, an election finds a leader.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl RaftGroup {
+    /// Takes the group from a leader of release `be7b9ea`, which would stop without handing it over. Of the voters that
+    /// have a newer release, the first one does so.
+    pub(super) async fn relieve_first_release(&self, statuses: &PeerStatuses) {
+        let is_newer = |node: &NodeId| {
+            statuses.read_hello(node, |hello, _| log_version_of(hello) > LogVersion::FIRST)
+        };
+        if !self.has_live_leader()
+            || self.leader().is_none_or(|(_, leader)| is_newer(&leader) != Some(false))
+        {
+            return;
+        }
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let members = metrics.membership_config.membership();
+        let first = members.voter_ids().find(|id| {
+            let node = members.get_node(id).map(GroupMember::node_id);
+            *id == metrics.id
+                || node.is_some_and(|node| {
+                    is_newer(&node) == Some(true) && self.mesh.is_connected(&node)
+                })
+        });
+        // With a shorter log than the leader's, this node would depose it and not win.
+        if first == Some(metrics.id) && self.read_barrier(HANDOVER_TIMEOUT).await.is_ok() {
+            tracing::info!(group = %self.id(), "taking the lead from the former release");
+            let _ = self
+                .raft()
+                .handle_transfer_leader(TransferLeaderRequest::new(metrics.vote, metrics.id, None))
+                .await;
+        }
+    }
+
+    /// Hands the group to the voter with the longest log among those that `may_lead`, if this node leads.
+    pub async fn hand_over(&self, may_lead: impl Fn(&NodeId) -> bool) {
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let (members, Some(replication)) =
+            (metrics.membership_config.membership(), &metrics.replication)
+        else {
+            return;
+        };
+        let others = members.voter_ids().filter(|id| *id != metrics.id);
+        let fit = others.filter(|id| {
+            let node = members.get_node(id).map(|member| member.node_id());
+            node.is_some_and(|node| self.mesh.is_connected(&node) && may_lead(&node))
+        });
+        let matched = fit.filter_map(|id| Some((*replication.get(&id)?.as_ref()?, id)));
+        let Some((_, heir)) = matched.max() else { return };
+        tracing::info!(group = %self.id(), "handing over");
+        if self.raft().trigger().transfer_leader(heir).await.is_err() {
+            return;
+        }
+        // The writes that this node has begun get their answers once it has applied them.
+        let waiting = self.raft().wait(Some(HANDOVER_TIMEOUT));
+        let handed = waiting.metrics(
+            |now| {
+                now.current_leader.is_some_and(|leader| leader != now.id)
+                    && now.last_applied.is_some_and(|id| id.leader_id.term > metrics.current_term)
+            },
+            "a new leader",
+        );
+        if handed.await.is_err() {
+            tracing::warn!(group = %self.id(), "the group was not handed over in time");
+        }
+    }
+}

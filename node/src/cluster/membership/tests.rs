@@ -1,0 +1,146 @@
+use super::*;
+
+fn site(name: &str) -> NodeLocation {
+    let region = name.rsplit_once('-').unwrap().0;
+    NodeLocation {
+        name: name.parse().unwrap(),
+        domain: "eu".parse().unwrap(),
+        region: region.parse().unwrap(),
+    }
+}
+
+/// The nodes that placement wants. All apply the newest log version.
+fn want(nodes: &[(&str, u64)]) -> TargetMembership {
+    let node = |name: &str, raft_id| TargetNode {
+        raft_id,
+        site: site(name),
+        log_version: Some(LogVersion::NEWEST),
+        holds_upgrade: false,
+    };
+    let nodes: BTreeMap<NodeId, TargetNode> =
+        nodes.iter().map(|(name, id)| (site(name).node_id(), node(name, *id))).collect();
+    TargetMembership { voters: nodes.keys().cloned().collect(), nodes, retired: BTreeSet::new() }
+}
+
+fn have(voters: &[u64], nodes: &[(&str, u64)]) -> Membership {
+    let nodes: BTreeMap<u64, GroupMember> =
+        nodes.iter().map(|(n, id)| (*id, GroupMember::new(site(n), LogVersion::NEWEST))).collect();
+    Membership::new(vec![voters.iter().copied().collect()], nodes).unwrap()
+}
+
+/// Applies the planned changes until none is left. All members count as caught up.
+fn settle(wanted: &TargetMembership, mut now: Membership) -> (Vec<MembershipChange>, Membership) {
+    let mut steps = Vec::new();
+    while let Some(step) = plan_change(wanted, &now, &(1..100).collect()) {
+        let mut nodes: BTreeMap<u64, GroupMember> =
+            now.nodes().map(|(i, n)| (*i, n.clone())).collect();
+        let mut voters: BTreeSet<u64> = now.voter_ids().collect();
+        match &step {
+            MembershipChange::AddLearner(id, node) => drop(nodes.insert(*id, node.clone())),
+            MembershipChange::SetVoters(ids) => voters = ids.clone(),
+            MembershipChange::RemoveMembers(ids) => nodes.retain(|id, _| !ids.contains(id)),
+            MembershipChange::RaiseLogVersion(members) => nodes = members.clone(),
+        }
+        steps.push(step);
+        now = Membership::new(vec![voters], nodes).unwrap();
+    }
+    (steps, now)
+}
+
+#[test]
+fn a_wiped_node_comes_back_as_a_new_member_and_its_old_self_leaves() {
+    let wanted = want(&[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 9)]);
+    let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
+    let (steps, end) = settle(&wanted, now);
+    assert_eq!(steps.len(), 3, "{steps:?}");
+    assert_eq!(end.voter_ids().collect::<Vec<_>>(), [1, 2, 9]);
+    assert!(end.get_node(&3).is_none());
+}
+
+#[test]
+fn a_member_that_has_not_registered_is_not_sent_away() {
+    let wanted = want(&[("eu-west-1", 1)]);
+    let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
+    assert_eq!(plan_change(&wanted, &now, &BTreeSet::from([1, 2, 3])), None);
+}
+
+#[test]
+fn who_has_not_caught_up_does_not_vote_yet() {
+    let wanted = want(&[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
+    let now = have(&[1], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)]);
+    assert_eq!(plan_change(&wanted, &now, &BTreeSet::from([1, 2])), None);
+}
+
+/// The first of the two entries of a change was committed, and then its leader was lost. Later, one dead node
+/// would be enough to stop the group.
+#[test]
+fn a_change_of_voters_that_stopped_half_way_is_finished() {
+    let nodes = [("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)];
+    let wanted = want(&nodes);
+    let members = have(&[1], &nodes);
+    let members = members.nodes().map(|(id, member)| (*id, member.clone()));
+    let joint = vec![BTreeSet::from([1]), BTreeSet::from([1, 2, 3])];
+    let joint = Membership::new(joint, members.collect::<BTreeMap<_, _>>()).unwrap();
+    let (steps, end) = settle(&wanted, joint);
+    assert_eq!(steps, [MembershipChange::SetVoters(BTreeSet::from([1, 2, 3]))]);
+    assert_eq!(end.get_joint_config().len(), 1);
+}
+
+/// A rolling upgrade: the log gets its new version once the last member can apply it. From then on, no node of the
+/// older release may join.
+#[test]
+fn the_log_version_rises_when_all_members_are_upgraded() {
+    let nodes = [("eu-west-1", 1), ("eu-west-2", 2)];
+    let mut wanted = want(&nodes);
+    let members = have(&[1, 2], &nodes);
+    let old = members.nodes().map(|(id, member)| {
+        (*id, GroupMember { log_version: LogVersion::FIRST, ..member.clone() })
+    });
+    let voters = vec![BTreeSet::from([1, 2])];
+    let old = Membership::new(voters, old.collect::<BTreeMap<_, _>>()).unwrap();
+    for not_yet in [None, Some(LogVersion::FIRST)] {
+        let name: NodeId = "eu/eu-west-2".parse().unwrap();
+        wanted.nodes.get_mut(&name).unwrap().log_version = not_yet;
+        assert_eq!(settle(&wanted, old.clone()).0, []);
+    }
+    let mut held = want(&nodes);
+    held.nodes.values_mut().next().unwrap().holds_upgrade = true;
+    assert_eq!(settle(&held, old.clone()).0, [], "the operator has not finalized it");
+    let (steps, end) = settle(&want(&nodes), old);
+    assert!(matches!(steps[..], [MembershipChange::RaiseLogVersion(_)]), "{steps:?}");
+    assert_eq!(LogVersion::of_membership(&end), LogVersion::NEWEST);
+
+    let mut third = want(&[nodes[0], nodes[1], ("eu-north-1", 3)]);
+    third.voters.remove(&"eu/eu-north-1".parse().unwrap());
+    for (log_version, joins) in [(LogVersion::FIRST, 0), (LogVersion::NEWEST, 1)] {
+        let name: NodeId = "eu/eu-north-1".parse().unwrap();
+        third.nodes.get_mut(&name).unwrap().log_version = Some(log_version);
+        assert_eq!(settle(&third, end.clone()).0.len(), joins);
+    }
+}
+
+#[test]
+fn a_removed_node_loses_its_vote_and_then_its_place() {
+    let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-west-3", 3)]);
+    let wanted =
+        TargetMembership { retired: [3].into(), ..want(&[("eu-west-1", 1), ("eu-west-2", 2)]) };
+    let (steps, _) = settle(&wanted, now);
+    assert_eq!(
+        steps,
+        [MembershipChange::SetVoters([1, 2].into()), MembershipChange::RemoveMembers([3].into())]
+    );
+}
+
+#[test]
+fn a_node_that_should_rest_keeps_its_vote_only_if_nobody_can_take_it() {
+    let voters = |names: &str, voter_count| {
+        let sites = Vec::from_iter(names.split(' ').map(site));
+        let is_resting = |node: &NodeId| node.name.as_str() == "w-1";
+        let chosen = choose_voters(&"users-eu-0".parse().unwrap(), &sites, is_resting, voter_count);
+        Vec::from_iter(chosen.iter().map(|node| node.name.to_string())).join(" ")
+    };
+    assert_eq!(voters("w-1 w-2 w-3 w-4", 3), "w-2 w-3 w-4");
+    assert_eq!(voters("w-1 w-2 w-3", 3), "w-1 w-2 w-3");
+    assert_eq!(voters("w-2 w-3", 3), "w-2 w-3", "two survivors both keep each write");
+    assert_eq!(voters("w-1 w-2", 1), "w-2");
+}

@@ -1,0 +1,121 @@
+//! Machines that join with an invitation, and processes that renew their certificates.
+
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_net::certificates::{CertificateDetails, hash_public_key};
+use bailiwick_net::{ProcessIdentity, ProcessRole};
+use bailiwick_proto::edge::enrollment_server::Enrollment;
+use bailiwick_proto::edge::{Credentials, JoinAnswer, JoinRequest, RenewRequest};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::NamedKey;
+use bailiwick_proto::store::machine_change::Change;
+use tonic::{Request, Response, Status};
+
+use super::OperatorService;
+use super::operator::{caller_of, to_failure};
+
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+fn refused(words: impl Into<String>) -> Failure {
+    Failure::new(ErrorKind::Refused, words)
+}
+
+fn read_caller<T>(request: &Request<T>) -> Result<(ProcessIdentity, CertificateDetails), Failure> {
+    let peer = caller_of(request)?;
+    let details = CertificateDetails::from_der(&peer.certificate)
+        .ok_or_else(|| refused("the certificate can't be read"))?;
+    Ok((peer.identity.clone(), details))
+}
+
+impl OperatorService {
+    fn is_admitted(&self, process: &ProcessIdentity, key: &[u8]) -> bool {
+        let view = self.cluster.control.view();
+        view.ledger.admitted_key(&process.domain, &process.name) == Some(key)
+            && !view.ledger.is_key_revoked(&process.domain, key)
+    }
+
+    async fn admit(
+        &self,
+        new: &ProcessIdentity,
+        invitation: Vec<u8>,
+        public_key: &[u8],
+    ) -> Result<JoinAnswer, Failure> {
+        self.statements.client.group.read_barrier(CONFIRMATION_TIMEOUT).await?;
+        let (view, machine) = (self.cluster.control.view(), &self.cluster.machine);
+        let Some(issuer) = self.current_issuer() else {
+            let words = "the domain has no node with an issuing key; if that lasts, run `bailiwick cluster issuer`";
+            let other = view
+                .issuer_of(&new.domain)
+                .ok_or_else(|| Failure::new(ErrorKind::Unavailable, words))?;
+            return Ok(JoinAnswer { ask_instead: other.address, ..JoinAnswer::default() });
+        };
+        // All that can fail comes first, so that a failure does not use up the invitation.
+        let (credentials, key) =
+            (self.certify(&issuer, new, public_key)?, hash_public_key(public_key));
+        let secrets = match new.role {
+            ProcessRole::Node => {
+                Some(machine.config.key_folder().export_secrets().await.map_err(to_failure)?)
+            }
+            _ => None,
+        };
+        let admission =
+            Change::Admit(NamedKey { name: new.name.to_string(), key: key.clone(), invitation });
+        self.check_change(admission.clone())?;
+        if view.nodes.contains_key(&new.node_id())
+            && self.cluster.is_reachable(&new.node_id())
+            && !self.is_admitted(new, &key)
+        {
+            return Err(refused(format!(
+                "a node {} runs already: stop it, or invite under another name",
+                new.name
+            )));
+        }
+        self.state_change(admission).await?;
+        if !self.is_admitted(new, &key) {
+            return Err(refused("a later invitation has replaced this one"));
+        }
+        tracing::info!(process = %new, "a machine has joined");
+        let (domains, nodes) = (machine.trust.current().to_entries(), self.list_nodes());
+        Ok(JoinAnswer {
+            ask_instead: String::new(),
+            credentials: Some(credentials),
+            domains,
+            nodes,
+            secrets,
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl Enrollment for OperatorService {
+    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinAnswer>, Status> {
+        let (invited, invitation) = read_caller(&request)?;
+        let role =
+            invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
+        let new = ProcessIdentity { role, ..invited };
+        Ok(Response::new(
+            self.admit(&new, invitation.key_hash(), &request.get_ref().public_key).await?,
+        ))
+    }
+
+    /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.
+    async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<Credentials>, Status> {
+        let (process, certificate) = read_caller(&request)?;
+        self.statements
+            .client
+            .group
+            .read_barrier(CONFIRMATION_TIMEOUT)
+            .await
+            .map_err(Failure::from)?;
+        let issuer = self.current_issuer().ok_or_else(|| {
+            Failure::new(ErrorKind::Unavailable, "that node lacks the issuing key")
+        })?;
+        if !self.is_admitted(&process, &certificate.key_hash()) {
+            return Err(
+                refused("this key has not joined by the latest invitation for its name").into()
+            );
+        }
+        Ok(Response::new(self.certify(&issuer, &process, &certificate.public_key)?))
+    }
+}

@@ -1,0 +1,148 @@
+//! The issuing key of a domain, on the one node that has it.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_net::ProcessIdentity;
+use bailiwick_net::TlsCredentials;
+use bailiwick_net::certificates::{
+    CertificateAuthority, NewKey, read_credentials, write_credentials,
+};
+use bailiwick_net::clock::steady_ticks;
+use bailiwick_proto::edge::Credentials;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::NamedKey;
+use bailiwick_proto::store::machine_change::Change;
+
+use super::operator::to_failure;
+use super::{LocalMachine, OperatorService};
+
+/// The folder of the issuing key and its certificate, inside `credentials_dir`.
+pub const ISSUER_DIR: &str = "issuer";
+
+impl LocalMachine {
+    fn issuer_dir(&self) -> PathBuf {
+        self.config.credentials_dir.join(ISSUER_DIR)
+    }
+
+    /// Reads the issuing key, if this node has one.
+    pub(crate) fn load_issuer(&self) -> Option<CertificateAuthority> {
+        self.certificates.as_ref()?;
+        CertificateAuthority::from_issuer(&read_credentials(&self.issuer_dir()).ok()?).ok()
+    }
+}
+
+impl OperatorService {
+    /// Stores a new issuing key, once peers would accept what it signs, and tells the domain.
+    pub(super) async fn install_issuer(&self, new: &Credentials) -> Result<(), Failure> {
+        let (machine, key) = (&self.cluster.machine, NewKey::generate().map_err(to_failure)?);
+        let issuer = CertificateAuthority::from_issuer(new).map_err(to_failure)?;
+        let sample = self.certify(&issuer, &self.cluster.context.identity, &key.public_key())?;
+        let sample = TlsCredentials::from_der(Credentials { key: key.private_key(), ..sample })
+            .map_err(to_failure)?;
+        self.require_certificates()?.verifier.check_own(&sample).map_err(to_failure)?;
+        write_credentials(&machine.issuer_dir(), new).map_err(to_failure)?;
+        self.settle_issuer().await
+    }
+
+    /// Returns the issuing key if this node has the domain's newest one.
+    pub(super) fn current_issuer(&self) -> Option<CertificateAuthority> {
+        let (view, domain) = (self.cluster.control.view(), self.cluster.context.domain());
+        let newest = view
+            .issuer_of(domain)
+            .filter(|newest| !view.ledger.is_key_revoked(domain, &newest.key))?;
+        self.cluster.machine.load_issuer().filter(|issuer| issuer.details.key_hash() == newest.key)
+    }
+
+    /// Signs a certificate that no earlier revocation of the same name covers.
+    pub(super) fn certify(
+        &self,
+        issuer: &CertificateAuthority,
+        identity: &ProcessIdentity,
+        public_key: &[u8],
+    ) -> Result<Credentials, Failure> {
+        let view = self.cluster.control.view();
+        let revoked = view.ledger.revocations().iter().filter(|revoked| {
+            revoked.domain == identity.domain.as_str() && revoked.name == identity.name.as_str()
+        });
+        // Certificates count whole seconds.
+        let earliest =
+            UnixMillis(revoked.map(|revoked| revoked.at_ms + 1000).max().unwrap_or_default());
+        if issuer.details.seconds_left((self.cluster.context.clock)()) <= 0 {
+            return Err(Failure::new(
+                ErrorKind::Stale,
+                "the issuing key has ended: run `bailiwick cluster issuer`",
+            ));
+        }
+        let lifetime = self.cluster.machine.config.cluster.certificate_lifetime;
+        issuer.certify_key(identity, public_key, earliest, lifetime).map_err(to_failure)
+    }
+
+    /// Tells the ledger of an issuing key that it does not know, and deletes one that it has replaced.
+    async fn settle_issuer(&self) -> Result<(), Failure> {
+        let Some(issuer) = self.cluster.machine.load_issuer() else { return Ok(()) };
+        let (view, own) = (self.cluster.control.view(), &self.cluster.context.identity);
+        let (name, key) = (own.name.to_string(), issuer.details.key_hash());
+        let mut former = view.ledger.issuers_of(&own.domain).iter().rev().skip(1);
+        if former.any(|former| former.key == key) {
+            return std::fs::remove_dir_all(self.cluster.machine.issuer_dir()).map_err(to_failure);
+        }
+        // The first node has signed its own certificate, so nobody has admitted it.
+        let chain = self.require_certificates()?.credentials.details();
+        if let [leaf, signer, ..] = chain.as_slice()
+            && signer.key_hash() == key
+            && view.ledger.admitted_key(&own.domain, &own.name) != Some(&leaf.key_hash())
+        {
+            let admitted =
+                NamedKey { name: name.clone(), key: leaf.key_hash(), invitation: leaf.key_hash() };
+            self.state_change(Change::Admit(admitted)).await?;
+        }
+        match view.ledger.issuers_of(&own.domain).last().is_some_and(|newest| newest.key == key) {
+            true => Ok(()),
+            false => {
+                self.state_change(Change::AppointIssuer(NamedKey {
+                    name,
+                    key,
+                    invitation: Vec::new(),
+                }))
+                .await
+            }
+        }
+    }
+
+    /// Brings revocations and the issuer from the ledger to this node's certificates. Runs until it is cancelled.
+    pub(crate) async fn follow_ledger(self: Arc<Self>) {
+        let Ok(certificates) = self.require_certificates() else { return };
+        let mut applied = self.statements.client.group.reader().watch_applied_index();
+        loop {
+            let view = self.cluster.control.view();
+            certificates.verifier.add_revocations(view.ledger.revocations());
+            certificates.set_issuer(view.issuer_of(self.cluster.context.domain()));
+            if applied.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Keeps this node's issuing key as the ledger has it. Runs until it is cancelled.
+    pub(crate) async fn maintain_issuer(self: Arc<Self>) {
+        let mut settled_at = None;
+        let mut ticks = steady_ticks(bailiwick_net::certificates::FILE_CHECK_INTERVAL);
+        loop {
+            ticks.tick().await;
+            let view = self.cluster.control.view();
+            if settled_at != Some(view.ledger.position())
+                && view.nodes.contains_key(&self.cluster.context.identity.node_id())
+            {
+                let settled = self.settle_issuer().await;
+                settled_at = settled.is_ok().then_some(view.ledger.position());
+                self.cluster.machine.report(
+                    "issuer",
+                    settled.err().map(|why| format!("the issuing key is not in use: {why}")),
+                );
+            }
+        }
+    }
+}

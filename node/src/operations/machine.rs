@@ -1,0 +1,219 @@
+//! The machine under a node: its files, keys, certificates and disk.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bailiwick_net::certificates::ProcessCertificates;
+use bailiwick_net::resolve::find_name_problem;
+use bailiwick_net::{ProcessIdentity, SharedTrust};
+use bailiwick_proto::address::HostAddress;
+use bailiwick_raft::store::DataDir;
+use futures::future::join_all;
+use ring::rand::SystemRandom;
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use sha2::{Digest as _, Sha256};
+use tokio::time::Instant;
+
+use super::{NodeProblem, UpgradeHold};
+use crate::config::NodeConfig;
+use crate::control::ControlState;
+use crate::crypto::{KekRing, SecretKey, keys};
+use crate::start::StartError;
+
+/// Names are looked up this often, to tell of wrong ones before a dial needs them.
+const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Below this, the log is about to end the process. Snapshots stop at the same mark.
+const FREE_BYTES_MIN: u64 = 16 << 20;
+/// Below this, and below a twentieth of the disk, the node warns.
+const FREE_BYTES_WANTED: u64 = 1 << 30;
+
+/// The room on the disk of a data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// The bytes that this process may still write.
+    pub free_bytes: u64,
+    /// The size of the disk.
+    pub size_bytes: u64,
+    /// True if the disk takes no writes.
+    pub is_read_only: bool,
+}
+
+impl DiskSpace {
+    /// Measures the disk of `dir`. Returns `None` for a file system that does not tell.
+    #[must_use]
+    pub fn measure(dir: &Path) -> Option<Self> {
+        let disk = statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(Self {
+            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+            size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+            is_read_only: disk.f_flag.contains(StatVfsMountFlags::RDONLY),
+        })
+    }
+
+    /// Returns what is wrong with the disk, and the mend.
+    #[must_use]
+    pub fn find_problem(self) -> Option<NodeProblem> {
+        let free = format!("the data disk has {} MiB free", self.free_bytes >> 20);
+        if self.is_read_only {
+            Some(NodeProblem::blocking(
+                "disk",
+                "the data disk is read-only: mount it for writing, or replace the node",
+            ))
+        } else if self.free_bytes < FREE_BYTES_MIN {
+            Some(NodeProblem::blocking(
+                "disk",
+                format!("{free}, and the node ends on a full one: make room now"),
+            ))
+        } else {
+            let is_low = self.free_bytes < FREE_BYTES_WANTED.min(self.size_bytes / 20);
+            is_low.then(|| {
+                NodeProblem::warning("low disk", format!("{free}: make room, or enlarge it"))
+            })
+        }
+    }
+}
+
+/// Checks the keys and the data directory of a node as its start would, without changing them.
+///
+/// # Errors
+/// The [`StartError`] of the first problem.
+pub async fn check_files(
+    config: &NodeConfig,
+    identity: &ProcessIdentity,
+) -> Result<(), StartError> {
+    let (epochs, entropy) =
+        (config.key_folder().read_epochs().await?, Box::new(SystemRandom::new()));
+    keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
+    keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
+    Ok(DataDir::check_owner(&config.data_dir, &identity.cluster, &identity.name)?)
+}
+
+/// The parts of a node that belong to its machine, and not to the cluster.
+pub struct LocalMachine {
+    pub(crate) config: NodeConfig,
+    /// The epoch keys.
+    pub key_ring: Arc<KekRing>,
+    pub(crate) trust: SharedTrust,
+    /// A simulated node has no certificates, and no disk or names to check.
+    pub(crate) certificates: Option<Arc<ProcessCertificates>>,
+    pub(crate) upgrade: Arc<UpgradeHold>,
+    /// A hash of each setting that all nodes of a domain should share.
+    pub(crate) setting_hashes: BTreeMap<String, Vec<u8>>,
+    pub(crate) started_at: Instant,
+    /// True once every group has been confirmed since the start.
+    pub(crate) is_warm: AtomicBool,
+    /// The findings of checks that run in the background, by topic.
+    findings: Mutex<BTreeMap<&'static str, Vec<String>>>,
+}
+
+impl LocalMachine {
+    pub(crate) fn new(
+        config: &NodeConfig,
+        (key_ring, cluster_key): (Arc<KekRing>, &SecretKey),
+        trust: SharedTrust,
+        certificates: Option<Arc<ProcessCertificates>>,
+    ) -> Self {
+        let settings = [
+            ("edge", format!("{:?}", config.edge_url)),
+            (
+                "tokens",
+                format!("{} {:?}", config.tokens.describe_rules(), config.anonymous_service),
+            ),
+            ("learning", format!("{:?}", config.learning)),
+            ("ranking", format!("{:?}", config.ranking)),
+            ("cluster_key", format!("{:?}", cluster_key.compute_mac_128(&[b"setting check"]))),
+        ];
+        Self {
+            config: config.clone(),
+            key_ring,
+            trust,
+            certificates,
+            upgrade: Arc::new(UpgradeHold::open(
+                &config.data_dir,
+                config.cluster.finalize_upgrades,
+            )),
+            setting_hashes: settings
+                .map(|(name, text)| (name.to_owned(), Sha256::digest(text).to_vec()))
+                .into(),
+            started_at: Instant::now(),
+            is_warm: false.into(),
+            findings: Mutex::default(),
+        }
+    }
+
+    /// Replaces the warnings of one background check.
+    pub(super) fn report(&self, topic: &'static str, warnings: impl IntoIterator<Item = String>) {
+        self.findings
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(topic, Vec::from_iter(warnings));
+    }
+
+    pub(crate) fn measure_disk(&self) -> Option<DiskSpace> {
+        self.certificates.as_ref().and_then(|_| DiskSpace::measure(&self.config.data_dir))
+    }
+
+    pub(super) fn find_problems(&self) -> Vec<NodeProblem> {
+        let mut found = Vec::from_iter(self.measure_disk().and_then(DiskSpace::find_problem));
+        if let Some(certificates) = &self.certificates {
+            found.extend(
+                certificates
+                    .find_refusal()
+                    .map(|why| NodeProblem::blocking("own certificate", why)),
+            );
+            found.extend(
+                certificates
+                    .list_warnings()
+                    .into_iter()
+                    .map(|why| NodeProblem::warning("certificates", why)),
+            );
+        }
+        for (topic, warnings) in self.findings.lock().unwrap_or_else(PoisonError::into_inner).iter()
+        {
+            found.extend(warnings.iter().map(|why| NodeProblem::warning(topic, why)));
+        }
+        found
+    }
+
+    /// Looks up this node's names and those of its peers, again and again. Seeds count until the node knows its peers.
+    pub(crate) async fn check_names(self: Arc<Self>, control: Arc<ControlState>) {
+        loop {
+            let view = control.view();
+            let seeds = self
+                .config
+                .seeds
+                .iter()
+                .filter(|_| view.nodes.is_empty())
+                .map(|seed| &seed.peer_address);
+            let peers = view.nodes.values().map(|node| &node.peer_address);
+            let own = self.config.advertise_peers.iter();
+            let mut names: Vec<&HostAddress> = own.chain(seeds).chain(peers).collect();
+            names.sort();
+            names.dedup();
+            let found = join_all(Vec::from_iter(names.into_iter().map(find_name_problem))).await;
+            self.report("names", found.into_iter().flatten());
+            tokio::time::sleep(NAME_CHECK_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Severity;
+    use super::*;
+
+    #[test]
+    fn a_filling_disk_warns_before_it_stops_the_node() {
+        let judge = |free_mib: u64, is_read_only| {
+            let disk =
+                DiskSpace { free_bytes: free_mib << 20, size_bytes: 100 << 30, is_read_only };
+            disk.find_problem().map(|problem| problem.severity)
+        };
+        assert_eq!(judge(2000, false), None);
+        assert_eq!(judge(900, false), Some(Severity::Warning));
+        assert_eq!([judge(10, false), judge(2000, true)], [Some(Severity::Blocking); 2]);
+    }
+}

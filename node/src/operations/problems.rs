@@ -1,0 +1,226 @@
+//! What a node finds wrong. `/readyz`, `bailiwick status` and the log all tell this one list.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_core::limits;
+use bailiwick_proto::peer::Hello;
+use bailiwick_raft::types::LogVersion;
+use tokio::time::sleep;
+
+use crate::crypto::KeyRing as _;
+use crate::service::ClusterService;
+
+/// A replica that was last confirmed longer ago than this has not caught up.
+const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
+/// A problem is logged once two looks in a row have found it. So a normal start logs none.
+const LOOK_INTERVAL: Duration = Duration::from_secs(6);
+
+/// How bad a problem is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Severity {
+    /// The node is not ready.
+    Blocking,
+    /// The node works, but somebody should act.
+    Warning,
+}
+
+/// Something that is wrong with a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeProblem {
+    /// The kind of problem. It stays the same while the numbers in the text change.
+    pub topic: &'static str,
+    /// The problem and its mend.
+    pub text: String,
+    /// How bad it is.
+    pub severity: Severity,
+}
+
+impl NodeProblem {
+    pub(super) fn blocking(topic: &'static str, text: impl Into<String>) -> Self {
+        Self { topic, text: text.into(), severity: Severity::Blocking }
+    }
+
+    pub(super) fn warning(topic: &'static str, text: impl Into<String>) -> Self {
+        Self { topic, text: text.into(), severity: Severity::Warning }
+    }
+}
+
+impl ClusterService {
+    /// Returns all that is wrong with this node.
+    #[must_use]
+    pub fn find_problems(&self) -> Vec<NodeProblem> {
+        let mut found = self.machine.find_problems();
+        let hellos = self.peer_statuses.latest_hellos();
+        let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, hello)));
+        found.extend(self.find_identity_problem(&hellos));
+        found.extend(self.find_other_cluster(&hellos));
+        for (peer, hello) in hellos.iter().filter(|(peer, _)| peer.domain == *self.context.domain())
+        {
+            found.extend(self.compare_keys(peer, hello));
+            found.extend(self.compare_settings(peer, hello));
+        }
+        found.extend(self.find_start_problems());
+        found
+    }
+
+    /// Returns the texts of this node's problems of one severity.
+    #[must_use]
+    pub fn describe_problems(&self, severity: Severity) -> Vec<String> {
+        let found = self.find_problems().into_iter().filter(|problem| problem.severity == severity);
+        found.map(|problem| problem.text).collect()
+    }
+
+    /// The reasons why this node is not ready, in words.
+    #[must_use]
+    pub fn unready_reasons(&self) -> Vec<String> {
+        self.describe_problems(Severity::Blocking)
+    }
+
+    /// Returns whether this node keeps some group at the rules of a former release.
+    pub(crate) fn holds_upgrade(&self) -> bool {
+        let is_older = |reader: &bailiwick_raft::store::machine::StateReader| {
+            reader.applied_state().last_applied.is_some()
+                && reader.log_version() < LogVersion::NEWEST
+        };
+        self.machine.upgrade.is_held() && self.groups.iter().any(|group| is_older(group.reader()))
+    }
+
+    fn find_start_problems(&self) -> Vec<NodeProblem> {
+        let behind = self
+            .groups
+            .iter()
+            .filter(|group| group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX));
+        let mut found = Vec::from_iter(behind.map(|group| {
+            NodeProblem::blocking("groups", format!("group {} has not caught up", group.id()))
+        }));
+        let (view, skew) = (self.control.view(), self.peer_statuses.median_clock_skew_ms());
+        let checks = [
+            (
+                !view.nodes.contains_key(&self.context.identity.node_id()),
+                "registry",
+                "this node is not registered",
+            ),
+            (
+                !self.has_stated_packs.load(Ordering::Relaxed),
+                "packs",
+                "this node has not stated its packs yet",
+            ),
+            (view.packs.packs().next().is_none(), "packs", "no policy pack is known"),
+            (
+                self.context.policy.lease_left().is_zero(),
+                "lease",
+                "the lease on the policy packs has run out",
+            ),
+        ];
+        found.extend(
+            checks
+                .into_iter()
+                .filter(|(holds, ..)| *holds)
+                .map(|(_, topic, text)| NodeProblem::blocking(topic, text)),
+        );
+        if found.is_empty() && self.is_warming_up() {
+            found.push(NodeProblem::blocking("groups", "this node has just started"));
+        }
+        if skew.abs() > limits::CLOCK_SKEW_MS_MAX {
+            let text = format!("this node's clock is {} ms off its peers': set it by NTP", -skew);
+            found.push(NodeProblem::blocking("clock", text));
+        }
+        found
+    }
+
+    /// A node that has lost its place gets no more entries, so its peers tell it.
+    fn find_identity_problem(&self, hellos: &[(&NodeId, &Hello)]) -> Option<NodeProblem> {
+        let (own, raft_id) =
+            (self.context.identity.node_id(), self.groups.iter().next()?.raft().node_id());
+        let is_retired = self.control.view().ledger.retired_ids(&own).any(|id| id == *raft_id)
+            || hellos.iter().any(|(peer, hello)| {
+                peer.domain == own.domain && hello.retired_ids.contains(raft_id)
+            });
+        let text = format!(
+            "this node was removed, or another one has taken the name {}: stop this one, and invite it under a new name",
+            own.name
+        );
+        is_retired.then(|| NodeProblem::blocking("name", text))
+    }
+
+    /// The side that most peers disagree with is the wrong one.
+    fn find_other_cluster(&self, hellos: &[(&NodeId, &Hello)]) -> Option<NodeProblem> {
+        let own = self.control.view().cluster_id;
+        let founded = hellos.iter().filter(|(_, hello)| own != 0 && hello.cluster_id != 0);
+        let (same, others): (Vec<_>, Vec<_>) =
+            founded.partition(|(_, hello)| hello.cluster_id == own);
+        let (peer, _) = others.first()?;
+        Some(match others.len() > same.len() + 1 {
+            true => NodeProblem::blocking(
+                "cluster",
+                "the data directory is another cluster's: start this node with an empty one",
+            ),
+            false => NodeProblem::warning(
+                "cluster",
+                format!("{peer} has the data of another cluster: wipe the node that is wrong"),
+            ),
+        })
+    }
+
+    fn compare_keys(&self, peer: &NodeId, hello: &Hello) -> Option<NodeProblem> {
+        let own = self.machine.key_ring.check_values();
+        let (epoch, _) =
+            hello.epoch_checks.iter().find(|(epoch, check)| own.get(epoch) != Some(check))?;
+        let text = match own.contains_key(epoch) {
+            true => format!(
+                "the key of epoch {epoch} differs from that of {peer}: put the right file into keys_dir, and restart"
+            ),
+            false => format!(
+                "{peer} has key epoch {epoch}, and this node lacks it: run `bailiwick cluster new-epoch`, or copy its file"
+            ),
+        };
+        let is_in_use =
+            *epoch <= hello.epoch_in_use && *epoch > self.machine.key_ring.current_epoch();
+        Some(if is_in_use {
+            NodeProblem::blocking("epoch", text)
+        } else {
+            NodeProblem::warning("epoch", text)
+        })
+    }
+
+    fn compare_settings(&self, peer: &NodeId, hello: &Hello) -> Option<NodeProblem> {
+        let differs = |(name, hash): &(&String, &Vec<u8>)| {
+            hello.setting_hashes.get(*name).is_some_and(|other| other != *hash)
+        };
+        let names = Vec::from_iter(
+            self.machine.setting_hashes.iter().filter(differs).map(|(name, _)| name.as_str()),
+        );
+        // Another release may hash the same settings in another way.
+        (!names.is_empty() && hello.cluster_version == LogVersion::NEWEST.number()).then(|| {
+            let text = format!(
+                "the settings of {peer} differ in {}: make them equal, and restart",
+                names.join(", ")
+            );
+            NodeProblem::warning("settings", text)
+        })
+    }
+
+    /// Logs each problem that lasts, and its end. Runs until it is cancelled.
+    pub(crate) async fn log_problems(self: Arc<Self>) {
+        let (mut seen, mut logged) = (BTreeSet::new(), BTreeSet::new());
+        loop {
+            sleep(LOOK_INTERVAL).await;
+            let found = self.find_problems();
+            let topics: BTreeSet<&str> = found.iter().map(|problem| problem.topic).collect();
+            for problem in
+                found.iter().filter(|it| seen.contains(it.topic) && !logged.contains(it.topic))
+            {
+                tracing::warn!(topic = problem.topic, "{}", problem.text);
+            }
+            logged
+                .difference(&topics)
+                .for_each(|topic| tracing::info!(topic, "a problem has ended"));
+            logged = seen.intersection(&topics).copied().collect();
+            seen = topics;
+        }
+    }
+}

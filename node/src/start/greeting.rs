@@ -1,0 +1,95 @@
+//! The hello that this node sends, and what it does with those of its peers.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+
+use bailiwick_net::VerifiedPeer;
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::peer::Hello;
+use bailiwick_raft::store::machine::StateReader;
+use bailiwick_raft::types::RaftId;
+
+use super::groups::{DerivedViews, StartContext};
+use crate::cluster::{HelloBuilder, PeerRpcHandler, PeerStatuses};
+use crate::control::ControlState;
+use crate::crypto::KeyRing as _;
+
+impl StartContext<'_> {
+    pub(super) fn build_hello(
+        &self,
+        raft_id: RaftId,
+        readers: Vec<(String, StateReader)>,
+        control: Arc<ControlState>,
+    ) -> HelloBuilder {
+        let (addresses, clock) = (self.addresses.clone(), Arc::clone(&self.environment.clock));
+        let (machine, domain) = (Arc::clone(&self.machine), self.identity.domain.clone());
+        let log_version = self.environment.log_version;
+        Arc::new(move |peer| {
+            let view = control.view();
+            let begun =
+                readers.iter().filter(|(_, reader)| reader.applied_state().last_applied.is_some());
+            let for_all = Hello {
+                format: 1,
+                raft_id,
+                peer_address: addresses.peers.to_string(),
+                edge_address: addresses.edge.to_string(),
+                groups: begun.map(|(id, _)| id.clone()).collect(),
+                clock_ms: clock().0,
+                cluster_version: log_version.number(),
+                ledger: Some(view.ledger.head()),
+                cluster_id: view.cluster_id,
+                holds_upgrade: machine.upgrade.is_held(),
+                retired_ids: view.ledger.retired_ids(peer).collect(),
+                peer_addresses: view
+                    .nodes
+                    .iter()
+                    .map(|(node, record)| (node.to_string(), record.peer_address.to_string()))
+                    .collect(),
+                ..Hello::default()
+            };
+            if peer.domain != domain {
+                return for_all;
+            }
+            Hello {
+                epoch_checks: machine.key_ring.check_values(),
+                epoch_in_use: machine.key_ring.current_epoch(),
+                setting_hashes: machine.setting_hashes.clone(),
+                is_warm: machine.is_warm.load(Ordering::Relaxed),
+                ..for_all
+            }
+        })
+    }
+
+    pub(super) fn build_rpc_handler(
+        &self,
+        derived: &DerivedViews,
+        statuses: &Arc<PeerStatuses>,
+        hello_builder: HelloBuilder,
+    ) -> Arc<PeerRpcHandler> {
+        let (recorded, mesh) = (Arc::clone(statuses), Arc::clone(&self.mesh));
+        let (clock, control) = (Arc::clone(&self.environment.clock), Arc::clone(&derived.control));
+        Arc::new(PeerRpcHandler {
+            groups: OnceLock::new(),
+            services: OnceLock::new(),
+            gate: Arc::clone(&derived.gate),
+            hello_builder,
+            statuses: Arc::clone(statuses),
+            on_hello: Box::new(move |peer: &VerifiedPeer, received: Hello| {
+                // Of two nodes with one name, the one that has lost it must not draw the other's messages.
+                if control
+                    .view()
+                    .ledger
+                    .retired_ids(&peer.node_id())
+                    .any(|id| id == received.raft_id)
+                {
+                    return;
+                }
+                // The certificate proves the peer's identity. The peer itself may name its address.
+                if let Ok(address) = received.peer_address.parse::<HostAddress>() {
+                    mesh.peer_directory().set_node(&peer.node_id(), address);
+                }
+                recorded.record_hello(peer.identity().to_node_location(), received, clock());
+            }),
+        })
+    }
+}

@@ -1,0 +1,86 @@
+//! The cluster: where each node stands, which groups it holds, who leads, and how far each replica is behind.
+
+use bailiwick_proto::v1;
+use maud::{Markup, html};
+
+use super::StaffView;
+use super::parts::{render_intro, render_panel, render_table};
+use super::text::reveal_controls;
+
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+fn render_node(node: &v1::NodeStatus) -> Markup {
+    let state = match (node.reachable, node.ready, node.draining) {
+        (false, ..) => "no answer",
+        (_, false, _) => "not ready",
+        (.., true) => "drained",
+        _ => "ready",
+    };
+    html! { li {
+        b { (node.node) } " " span.state data-state=(state) { (state) }
+        @if let Some(left) = node.certificate_seconds_left { small { "Certificate: " (left / DAY_SECONDS) " days left" } }
+        @if let Some(left) = node.issuer_seconds_left { small { "Issuing key: " (left / DAY_SECONDS) " days left" } }
+    } }
+}
+
+/// Renders a domain as a border around its regions.
+fn render_domain(domain: &v1::DomainStatus) -> Markup {
+    let regions =
+        std::collections::BTreeSet::from_iter(domain.nodes.iter().map(|node| &node.region));
+    render_panel(
+        &format!("Domain {}", domain.domain),
+        html! { @for region in regions {
+            h3.label { (region) }
+            ul.machines { @for node in domain.nodes.iter().filter(|node| node.region == *region) { (render_node(node)) } }
+        } },
+    )
+}
+
+fn render_group(group: &v1::GroupStatus, nodes: &[(&str, &str)]) -> Markup {
+    let newest = group.members.iter().filter_map(|member| member.applied).max().unwrap_or_default();
+    html! { tr {
+        th scope="row" { (group.group) small { @if group.leader.is_some() { "term " (group.term) } @else { "no leader" } } }
+        @for (domain, node) in nodes { td {
+            @match group.members.iter().find(|member| member.node == *node && member.domain() == *domain) {
+                None => { span.muted { "—" } }
+                Some(member) => {
+                    @let role = if member.leads { "leader" } else { &member.role };
+                    span.state data-state=(role) { (role) }
+                    small { @match member.applied.map(|applied| newest - applied) {
+                        Some(0) => { "up to date" }
+                        Some(lag) => { (lag) " behind" }
+                        None => { "unknown" }
+                    } }
+                }
+            }
+        } }
+    } }
+}
+
+/// Renders the page. Its script loads `#cluster` again every two seconds.
+#[must_use]
+pub fn render_cluster(view: &StaffView, status: &v1::ClusterStatus) -> String {
+    let located = || {
+        status.domains.iter().flat_map(|domain| domain.nodes.iter().map(move |node| (domain, node)))
+    };
+    let nodes = Vec::from_iter(
+        located().map(|(domain, node)| (domain.domain.as_str(), node.node.as_str())),
+    );
+    let columns = Vec::from_iter(["Group"].into_iter().chain(nodes.iter().map(|(_, node)| *node)));
+    let rows = html! { @for group in &status.groups { (render_group(group, &nodes)) } };
+    view.render_page("Cluster", "Cluster", &html! {
+        (render_intro(
+            html! { "Where the data are, " em { "right now." } },
+            "Each node's certificate says where it stands. A group of users has members only inside its domain.",
+        ))
+        #cluster {
+            @for violation in &status.placement_violations { p.alert { (reveal_controls(violation)) } }
+            @if status.placement_violations.is_empty() { p.alert.calm { "No group of users has a member outside its domain." } }
+            @for (_, node) in located() { @for text in node.pending.iter().chain(&node.warnings) {
+                p.alert { b { (node.node) ": " } (reveal_controls(text)) }
+            } }
+            .thirds { @for domain in &status.domains { (render_domain(domain)) } }
+            (render_panel("Groups", render_table("The members of each group", &columns, rows)))
+        }
+    })
+}

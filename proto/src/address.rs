@@ -1,0 +1,101 @@
+//! The address of a port: an IP address or a host name.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+
+/// The longest host name that DNS carries.
+const NAME_BYTES_MAX: usize = 253;
+
+/// The address of a port. A name is looked up at each dial, so its machine may move.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum HostAddress {
+    /// An IP address with its port.
+    Ip(SocketAddr),
+    /// A host name in lower case, and a port.
+    Name(String, u16),
+}
+
+/// The error for text that is no host with a port.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("expected a host with a port, such as node-1.example.org:7000 or 10.0.0.1:7000")]
+pub struct ParseAddressError;
+
+impl HostAddress {
+    /// Joins a host name or an IP address with a port.
+    ///
+    /// # Errors
+    /// [`ParseAddressError`] if `host` is neither.
+    pub fn from_host(host: &str, port: u16) -> Result<Self, ParseAddressError> {
+        let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+        if let Ok(ip) = bare.parse::<IpAddr>() {
+            return Ok(Self::Ip(SocketAddr::new(ip, port)));
+        }
+        let is_label = |label: &str| {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+            (1..64).contains(&label.len()) && label.bytes().all(is_allowed)
+        };
+        let labels = || host.strip_suffix('.').unwrap_or(host).split('.');
+        // The system would read `10.0.1` as the address 10.0.0.1.
+        let is_number = labels().all(|label| label.bytes().all(|byte| byte.is_ascii_digit()));
+        match host.len() <= NAME_BYTES_MAX && labels().all(is_label) && !is_number && port != 0 {
+            true => Ok(Self::Name(host.to_ascii_lowercase(), port)),
+            false => Err(ParseAddressError),
+        }
+    }
+
+    /// Returns the IP address, unless this is a name.
+    #[must_use]
+    pub fn as_ip(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Ip(address) => Some(*address),
+            Self::Name(..) => None,
+        }
+    }
+}
+
+impl From<SocketAddr> for HostAddress {
+    fn from(address: SocketAddr) -> Self {
+        Self::Ip(address)
+    }
+}
+
+impl FromStr for HostAddress {
+    type Err = ParseAddressError;
+
+    fn from_str(text: &str) -> Result<Self, ParseAddressError> {
+        if let Ok(address) = text.parse() {
+            return Ok(Self::Ip(address));
+        }
+        let (host, port) = text.split_once(':').ok_or(ParseAddressError)?;
+        let name = Self::from_host(host, port.parse().map_err(|_| ParseAddressError)?)?;
+        // Replicas of every release must agree on which texts are IP addresses.
+        name.as_ip().map_or(Ok(name), |_| Err(ParseAddressError))
+    }
+}
+
+impl fmt::Display for HostAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ip(address) => address.fmt(f),
+            Self::Name(host, port) => write!(f, "{host}:{port}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_numbers_are_addresses_and_typing_errors_are_not() {
+        let read = |text: &str| text.parse::<HostAddress>().map(|address| address.to_string());
+        for text in ["10.0.0.1:7000", "[::1]:7000", "eu-west-0.nodes.svc:7000", "a_b.example.:1"] {
+            assert_eq!(read(text).as_deref(), Ok(text));
+        }
+        assert_eq!(read("Node-1:7000").as_deref(), Ok("node-1:7000"));
+        for text in ["node", "node:", ":1", "10.0.1:1", "a..b:1", "a b:1", "::1:1", "http://a:1"] {
+            assert_eq!(read(text), Err(ParseAddressError), "{text}");
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The certificates of a router: its own towards nodes, and that of the public port. Both follow their files.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::certificates::{
+    CertificateCell, FILE_CHECK_INTERVAL, FileStamps, ProcessCertificates,
+};
+use bailiwick_net::clock::system_clock;
+use bailiwick_net::tls::TlsError;
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TaskSupervisor};
+use bailiwick_proto::edge::Topology;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tonic::transport::Channel;
+
+use crate::config::{NodeAddress, RawTls};
+use crate::metrics::CertificateLabels;
+use crate::state::RouterState;
+use crate::{NodeConnector, StartError};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Opens channels with mutual TLS. A node must prove its identity with its certificate.
+pub(crate) struct MutualTlsConnector(pub(crate) Arc<ProcessCertificates>);
+
+impl NodeConnector for MutualTlsConnector {
+    fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
+        let expected = ProcessIdentity {
+            cluster: self.0.credentials.identity().cluster.clone(),
+            domain: node.site.domain.clone(),
+            region: node.site.region.clone(),
+            role: ProcessRole::Node,
+            name: node.site.name.clone(),
+        };
+        let channel = self
+            .0
+            .channels(CONNECT_TIMEOUT)
+            .create_channel(node.address.clone(), ExpectedPeer::Exactly(expected));
+        channel.map_err(|error| error.to_string())
+    }
+
+    /// A node of another domain speaks only for its own certificates.
+    fn learn_trust(&self, topology: &Topology, from: &DomainId) {
+        let (verifier, is_domestic) =
+            (&self.0.verifier, *from == self.0.credentials.identity().domain);
+        let revoked = topology
+            .revocations
+            .iter()
+            .filter(|revoked| is_domestic || revoked.domain == from.as_str());
+        verifier.add_revocations(&Vec::from_iter(revoked.cloned()));
+        if !is_domestic {
+            return;
+        }
+        self.0.set_issuer(topology.issuer.clone());
+        let known = verifier.trust().current();
+        if topology
+            .domains
+            .iter()
+            .any(|told| known.domains.keys().all(|domain| domain.as_str() != told.domain))
+        {
+            let wider = known.with_entries(&topology.domains).map_err(TlsError::from);
+            if let Err(error) = wider.and_then(|wider| verifier.replace_bundle(wider)) {
+                tracing::warn!(%error, "a new domain is not trusted");
+            }
+        }
+    }
+}
+
+/// The certificate of the public port.
+pub(crate) struct PublicCertificate {
+    files: RawTls,
+    cell: Arc<CertificateCell>,
+}
+
+impl PublicCertificate {
+    pub(crate) fn load(files: RawTls) -> Result<Self, StartError> {
+        let refused = |path: &Path, reason: &dyn std::fmt::Display| StartError::PublicTls {
+            path: path.to_owned(),
+            reason: reason.to_string(),
+        };
+        let chain = CertificateDer::pem_file_iter(&files.certificate).and_then(Iterator::collect);
+        let chain = chain.map_err(|error| refused(&files.certificate, &error))?;
+        let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|e| refused(&files.key, &e))?;
+        let cell = CertificateCell::new(chain, key)
+            .map_err(|error| refused(&files.certificate, &error))?;
+        Ok(Self { files, cell: Arc::new(cell) })
+    }
+
+    pub(crate) fn to_server_config(&self) -> Result<Arc<rustls::ServerConfig>, TlsError> {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let mut config = rustls::ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_cert_resolver(self.cell.clone());
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Ok(Arc::new(config))
+    }
+
+    /// Takes the files if they have changed since `read`.
+    fn follow_files(&self, read: &mut FileStamps) {
+        let stamps = FileStamps::read(&[&self.files.certificate, &self.files.key]);
+        if std::mem::replace(read, stamps) != *read {
+            match Self::load(self.files.clone()) {
+                Ok(newer) => self.cell.replace(&newer.cell),
+                Err(error) => {
+                    tracing::warn!(%error, "the public port keeps its former certificate")
+                }
+            }
+        }
+    }
+}
+
+/// All certificates of a router.
+pub struct RouterCertificates {
+    pub(crate) process: Arc<ProcessCertificates>,
+    pub(crate) public: Option<PublicCertificate>,
+}
+
+impl RouterCertificates {
+    /// Starts the tasks that renew the certificates, and tell of their ends in metrics and log.
+    pub(crate) fn start_tasks(self, state: Arc<RouterState>, tasks: &TaskSupervisor) {
+        tasks.spawn_cancellable("certificates", Arc::clone(&self.process).maintain());
+        tasks.spawn_cancellable("expiries", async move {
+            let (mut read, mut logged) = (FileStamps::default(), Vec::new());
+            loop {
+                self.public.iter().for_each(|public| public.follow_files(&mut read));
+                let public = self
+                    .public
+                    .iter()
+                    .filter_map(|public| public.cell.details().into_iter().next());
+                let public = public.map(|leaf| ("public", leaf.seconds_left(system_clock())));
+                let own = self
+                    .process
+                    .expiries()
+                    .into_iter()
+                    .map(|end| (end.certificate, end.seconds_left));
+                for (certificate, left) in own.chain(public) {
+                    state
+                        .metrics
+                        .certificate_expiry
+                        .get_or_create(&CertificateLabels { certificate })
+                        .set(left);
+                }
+                let warnings = self.process.list_warnings();
+                warnings
+                    .iter()
+                    .filter(|text| !logged.contains(*text))
+                    .for_each(|text| tracing::warn!("{text}"));
+                logged = warnings;
+                tokio::time::sleep(FILE_CHECK_INTERVAL).await;
+            }
+        });
+    }
+}

@@ -1,0 +1,137 @@
+"""A cluster of the released build gets this one node by node, goes back, and upgrades for good."""
+
+import json
+import math
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, Load, Process, call, eventually, put_items, require
+
+RELEASED = os.environ.get("RELEASED")
+
+
+@unittest.skipUnless(RELEASED, "needs the released build")
+class Upgrade(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp(prefix="bailiwick-upgrade-"))
+        if not os.environ.get("BAILIWICK_TESTS_KEEP"):
+            self.addCleanup(shutil.rmtree, self.folder)
+        self.state, self.processes = self.folder / "state", {}
+        self.addCleanup(lambda: [process.kill() for process in self.processes.values()])
+        words = ["dev", "--dir", self.state, "--data", "none", "--base-port", "8080"]
+        self.processes["dev"] = dev = Process([RELEASED, *words], self.folder / "dev.log")
+        eventually(lambda: "more tokens" in dev.log.read_text(), seconds=240)
+        self.processes.pop("dev").stop()
+        self.files = {file.parent.name: file for file in sorted(self.state.glob("*/*/node.toml"))}
+        self.nodes = list(self.files)
+        self.files |= {file.parent.name: file for file in self.state.glob("*/*/router.toml")}
+        for name in self.files:
+            self.start(name, RELEASED)
+        self.wait_until_ready()
+
+    def config(self, name):
+        return tomllib.loads(self.files[name].read_text())
+
+    def start(self, name, program):
+        command = [program, self.files[name].stem, "--config", self.files[name]]
+        self.processes[name] = Process(command, self.folder / f"{name}.log")
+
+    def wait_until_ready(self):
+        for name, process in self.processes.items():
+            config = self.config(name)
+            admin = config.get("admin_listen") or config["listen"]["admin"]
+
+            def look(admin=admin, process=process):
+                assert process.child.poll() is None, process.log.read_text()[-1500:]
+                return require(f"http://{admin}/readyz")
+
+            eventually(look)
+
+    def swap(self, names, program):
+        for name in names:
+            self.processes[name].stop()
+            self.start(name, program)
+            self.wait_until_ready()
+
+    def upgrade(self, names):
+        """Upgrades first the nodes that lead no users. They then take the lead from the others."""
+        names = list(names)
+        while names:
+            name = eventually(lambda: next((n for n in names if not self.leads_users(n)), None))
+            names.remove(name)
+            self.swap([name], PROGRAM)
+
+    def metrics(self, name):
+        return call(f"http://{self.config(name)['listen']['admin']}/metrics")[1]
+
+    def leads_users(self, name):
+        return re.search(r'raft_leads{group="users-.*?"} 1', self.metrics(name))
+
+    def token(self, subject, scope="recommend events person"):
+        words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope]
+        return subprocess.check_output([RELEASED, *words], text=True).split()[-1]
+
+    def operate(self, domain, *words):
+        node = next(name for name in self.nodes if name.startswith(domain))
+        access = ["--dir", self.state / "pki", "--domain", domain]
+        command = [
+            PROGRAM,
+            "cluster",
+            *words,
+            *access,
+            "--node",
+            self.config(node)["listen"]["edge"],
+        ]
+        return subprocess.run(command, capture_output=True, text=True)
+
+    def log_versions(self):
+        groups = json.loads(self.operate("eu", "status", "--json").stdout)["groups"]
+        return {group["log_version"] for group in groups}
+
+    def check_replicas(self):
+        """Replicas at one position have the same rows."""
+        digests = {}
+        for name in self.nodes:
+            text = self.metrics(name)
+            for group, digest in re.findall(r'applied_digest{group="(.*?)"} (\S+)', text):
+                digests.setdefault(group, set()).add(digest)
+        assert len(digests) == 8 and all(len(all_) == 1 for all_ in digests.values()), digests
+        return True
+
+    def test_nothing_is_lost_and_the_released_build_can_return_until_the_end(self):
+        edge = "http://127.0.0.1:8080"
+        routers = [name for name in self.files if name not in self.nodes]
+        put_items(edge, self.token("shop", "items:write"))
+        european = [name for name in self.nodes if name.startswith("eu")]
+
+        load = Load(edge, self.token("alice"), "upgrade")
+        self.upgrade(self.nodes)
+        load.finish()
+        self.swap(routers, PROGRAM)
+        self.assertEqual(self.log_versions(), {1})
+        self.assertIn(
+            "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
+        )
+
+        back = Load(edge, self.token("bob"), "rollback")
+        self.swap(european, RELEASED)
+        # The released build answers before it has caught up, so only losses count here.
+        back.finish(failures_allowed=math.inf)
+        load.check_stored()
+        eventually(self.check_replicas)
+
+        again = Load(edge, self.token("carol"), "finalize")
+        self.upgrade(european)
+        for domain in ["eu", "us", "in"]:
+            done = self.operate(domain, "finalize-upgrade")
+            self.assertEqual(done.returncode, 0, done.stderr)
+        eventually(lambda: self.log_versions() == {6})
+        again.finish()
+        self.assertTrue(load.check_stored() and back.check_stored())
+        eventually(self.check_replicas)
