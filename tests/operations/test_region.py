@@ -79,8 +79,9 @@ class Region(unittest.TestCase):
         login = ["--issuer", Login.ISSUER, "--jwks", self.login.jwks]
         self.operate("init", "--cluster", "shop", *login)
         self.assertIn("--host", self.operate("invite", "--region", "eu-west", fails=True))
+        self.operate("invite", "--region", "eu-west", "--host", "mistyped")
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200"}
-        self.add("a", "--host", "a", BAILIWICK_LOG_FORMAT="json", **traces)
+        self.add("a", "--host", "a", "--first", BAILIWICK_LOG_FORMAT="json", **traces)
         self.add("b", **traces)
         self.add("c", **traces)
         self.add("edge", "--role", "router", "--location", "EU-DE", **traces)
@@ -156,7 +157,8 @@ class Region(unittest.TestCase):
         self.wait_until_well(4)
         load, before = self.load("dora"), self.nodes()["eu-west-3"]["certified_by"]
         self.operate("issuer", "eu-west-3")
-        self.assertIn("revoked: 2", self.operate("revoke", "--former-issuers"))
+        # One is that of the unused first line.
+        self.assertIn("revoked: 3", self.operate("revoke", "--former-issuers"))
         eventually(lambda: before not in {node["certified_by"] for node in self.nodes().values()})
         self.assertEqual(ask(), 200)
         began = time.monotonic()
@@ -166,6 +168,12 @@ class Region(unittest.TestCase):
         self.operate("revoke", "spare")
         eventually(lambda: not self.nodes()["spare"]["reachable"], seconds=15)
         self.operate("remove", "spare")
+        leaked = self.operate("invite", "--region", "eu-west", "--name", "leaked")
+        self.operate("revoke", "leaked")
+        self.net.join("x", leaked.strip())
+        eventually(lambda: "waiting for the cluster" in self.net.processes["x"].log.read_text())
+        self.assertFalse((self.folder / "x/etc/keys").exists())
+        self.net.burn("x")
         # One request may have been at the revoked node.
         load.finish(failures_allowed=1)
         for host in ["edge2", "e"]:

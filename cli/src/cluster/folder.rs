@@ -2,12 +2,11 @@
 //!
 //! ```text
 //! <dir>/<domain>/settings.toml   the settings that invitations carry; the operator may edit it
-//! <dir>/<domain>/roster.toml     the names that were invited, and the addresses of the nodes
+//! <dir>/<domain>/roster.toml     the invitations and revocations, and the addresses of the nodes
 //! <dir>/<domain>/jwks.json       the keys of a login without discovery
 //! <dir>/<domain>/operator/       a certificate of the role `operator`, if the root key is kept elsewhere
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::DomainId;
@@ -16,31 +15,14 @@ use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::secret::{self, FileError};
 use bailiwick_node::crypto::KeyFolder;
-use serde::{Deserialize, Serialize};
 
 use super::OperationError;
 use super::args::AccessArgs;
+use super::roster::Roster;
 
 pub(super) const SETTINGS_FILE: &str = "settings.toml";
 pub(crate) const JWKS_FILE: &str = "jwks.json";
 const ROSTER_FILE: &str = "roster.toml";
-
-/// What the operator's folder knows of a domain's machines.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Roster {
-    /// True once a node of the domain has answered. No line for a first node is made afterwards.
-    pub(super) is_founded: bool,
-    /// The names that are not handed out again.
-    pub(super) invited: BTreeSet<String>,
-    pub(super) nodes: BTreeMap<String, RosterNode>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct RosterNode {
-    pub(super) peers: String,
-    pub(super) edge: String,
-}
 
 pub(super) struct OperatorFolder {
     pub(super) dir: PathBuf,
@@ -105,8 +87,18 @@ impl OperatorFolder {
             .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))
     }
 
-    pub(super) fn write_roster(&self, roster: &Roster) -> Result<(), OperationError> {
-        let text = toml::to_string(roster).map_err(OperationError::refused)?;
-        Ok(secret::replace_public_file(&self.home().join(ROSTER_FILE), text.as_bytes())?)
+    /// Changes the roster of the own domain. It writes only if there is a difference.
+    pub(super) fn update_roster(
+        &self,
+        change: impl FnOnce(&mut Roster),
+    ) -> Result<(), OperationError> {
+        let before = self.read_roster(&self.domain)?;
+        let mut roster = before.clone();
+        change(&mut roster);
+        if roster != before {
+            let text = toml::to_string(&roster).map_err(OperationError::refused)?;
+            secret::replace_public_file(&self.home().join(ROSTER_FILE), text.as_bytes())?;
+        }
+        Ok(())
     }
 }

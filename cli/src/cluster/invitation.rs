@@ -1,6 +1,7 @@
 //! The line of an invitation. It is a short-lived certificate with its key, so joining needs no open port.
 
 use bailiwick_net::TlsCredentials;
+use bailiwick_net::certificates::CertificateDetails;
 use bailiwick_proto::edge::Invitation;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -20,6 +21,12 @@ fn checksum(body: &[u8]) -> Vec<u8> {
 pub(super) fn invitation_to_line(invitation: &Invitation) -> String {
     let body = invitation.encode_to_vec();
     format!("{PREFIX}{}", BASE64.encode([checksum(&body), body].concat()))
+}
+
+/// Returns the hash of the issuing key in the line of a first node.
+pub(super) fn founding_issuer_hash(invitation: &Invitation) -> Option<Vec<u8>> {
+    let certificate = invitation.founding.as_ref()?.issuer.as_ref()?.chain.first()?;
+    CertificateDetails::from_der(certificate).map(|issuer| issuer.key_hash())
 }
 
 /// Reads a line, also one that a terminal or a mail has wrapped.

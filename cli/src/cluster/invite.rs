@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_ledger::OWNERS_FILE;
+use bailiwick_net::certificates::CertificateDetails;
+use bailiwick_net::clock::system_clock;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::{Founding, Invitation, KnownNode};
 
 use super::args::{InviteArgs, InvitedRole};
-use super::folder::{JWKS_FILE, Roster, RosterNode, SETTINGS_FILE, read_or_empty};
-use super::invitation::{FORMAT, invitation_to_line};
+use super::folder::{JWKS_FILE, SETTINGS_FILE, read_or_empty};
+use super::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
+use super::roster::{Roster, RosterNode};
 use super::{OperationError, OperatorSession};
 use crate::machine::{advertised_addresses, check_settings};
 
@@ -31,7 +34,7 @@ impl OperatorSession {
     pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
         let (folder, home) = (&self.folder, self.folder.home());
         let is_first = self.check_first(args).await?;
-        let mut roster =
+        let roster =
             if is_first { Roster::default() } else { folder.read_roster(&folder.domain)? };
         let (settings, jwks) =
             (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);
@@ -79,21 +82,45 @@ impl OperatorSession {
             host: args.host.clone().unwrap_or_default(),
             port: args.port.unwrap_or_default().into(),
             location: args.location.as_ref().map(ToString::to_string).unwrap_or_default(),
+            revocations: roster.revocations(),
             founding: if is_first { Some(self.prepare_founding().await?) } else { None },
         };
-        roster.invited.insert(identity.name.to_string());
-        if let (Some(host), InvitedRole::Node) = (&args.host, args.role) {
-            let [peers, edge] =
-                advertised_addresses(host, invitation.port)?.map(|address| address.to_string());
-            roster.nodes.insert(identity.name.to_string(), RosterNode { peers, edge });
-        }
-        folder.write_roster(&roster)?;
+        self.record_invitation(&identity, &invitation)?;
         let secrets = if is_first { " It holds the domain's keys." } else { "" };
         eprintln!(
             "Run `bailiwick join LINE` on the machine of {} within {minutes} minutes. Keep the line secret.{secrets}",
             identity.name
         );
         Ok(invitation_to_line(&invitation))
+    }
+
+    fn record_invitation(
+        &self,
+        invited: &ProcessIdentity,
+        invitation: &Invitation,
+    ) -> Result<(), OperationError> {
+        let is_named_node = !invitation.host.is_empty() && invited.role == ProcessRole::InvitedNode;
+        let addresses = is_named_node
+            .then(|| advertised_addresses(&invitation.host, invitation.port))
+            .transpose()?;
+        let own = invitation
+            .credentials
+            .iter()
+            .find_map(|own| CertificateDetails::from_der(own.chain.first()?));
+        self.folder.update_roster(|roster| {
+            if let Some(key) = founding_issuer_hash(invitation) {
+                roster.nodes.clear();
+                roster.invited.clear();
+                roster.add_founding_issuer(&key);
+            }
+            if let Some(own) = own {
+                roster.add_invitation(invited.name.as_str(), &own, system_clock());
+            }
+            if let Some([peers, edge]) = addresses.map(|both| both.map(|it| it.to_string())) {
+                let region = invited.region.to_string();
+                roster.nodes.insert(invited.name.to_string(), RosterNode { region, peers, edge });
+            }
+        })
     }
 
     /// Returns whether the invitation founds the domain. It never does so for a domain that has answered.

@@ -1,14 +1,11 @@
-//! `bailiwick cluster revoke`, `issuer`, `new-epoch` and `trust`.
+//! `bailiwick cluster issuer`, `new-epoch` and `trust`.
 
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
-use bailiwick_net::certificates::CertificateDetails;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{Credentials, EpochKey};
 
-use super::args::RevokeArgs;
-use super::invitation::line_to_invitation;
 use super::session::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
@@ -53,52 +50,6 @@ impl OperatorSession {
         eprintln!(
             "The former issuing key still counts. End it with `bailiwick cluster revoke --former-issuers`."
         );
-        Ok(())
-    }
-
-    pub(super) async fn revoke(&self, args: &RevokeArgs) -> Result<(), OperationError> {
-        let survey = self.fetch_report().await?;
-        let leaf = match (&args.name, &args.certificate, &args.invitation) {
-            (Some(name), ..) => return self.revoke_name(&survey, name).await,
-            (_, Some(file), _) => Some(CertificateDetails::from_file(file)?),
-            (.., Some(line)) => line_to_invitation(line)?.1.details().into_iter().next(),
-            _ => return self.revoke_former_issuers(&survey).await,
-        };
-        self.state(Action::RevokeKey(leaf.map(|leaf| leaf.key_hash()).unwrap_or_default())).await?;
-        print_line(format_args!("The key is revoked in domain {}.", self.domain()));
-        Ok(())
-    }
-
-    async fn revoke_name(
-        &self,
-        survey: &ClusterSurvey,
-        name: &NodeName,
-    ) -> Result<(), OperationError> {
-        self.hand_issuer_on(survey, std::slice::from_ref(name)).await?;
-        let is_node = self.find_node(survey, name).is_ok();
-        self.state(Action::RevokeName(name.to_string())).await?;
-        print_line(format_args!("The certificates that {name} has so far are revoked."));
-        if is_node {
-            print_line(format_args!(
-                "It is still a member: invite it again, or run `bailiwick cluster remove {name}`."
-            ));
-        } else if !self.folder.read_roster(&self.folder.domain)?.invited.contains(name.as_str()) {
-            print_line(format_args!(
-                "No node and no invitation of this folder has that name. Check its spelling."
-            ));
-        }
-        Ok(())
-    }
-
-    async fn revoke_former_issuers(&self, survey: &ClusterSurvey) -> Result<(), OperationError> {
-        let keys = &survey.report.former_issuer_keys;
-        for key in keys {
-            self.state(Action::RevokeKey(key.clone())).await?;
-        }
-        print_line(format_args!(
-            "Former issuing keys revoked: {}. The machines that have joined go on.",
-            keys.len()
-        ));
         Ok(())
     }
 

@@ -102,7 +102,7 @@ impl OperatorSession {
 
     pub(super) async fn remove(&self, name: &NodeName) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
-        let mut roster = self.folder.read_roster(&self.folder.domain)?;
+        let roster = self.folder.read_roster(&self.folder.domain)?;
         // A removal that was cut off goes on.
         if self.find_node(&survey, name).is_ok() || !roster.nodes.contains_key(name.as_str()) {
             self.check_leave(&survey, name)?;
@@ -117,10 +117,8 @@ impl OperatorSession {
         })
         .await?;
         // Until here the node may have had to vote for its own leave.
-        self.state(Action::RevokeName(name.to_string())).await?;
-        roster.nodes.remove(name.as_str());
-        roster.invited.insert(name.to_string());
-        self.folder.write_roster(&roster)?;
+        self.end_name(name).await?;
+        self.folder.update_roster(|roster| roster.retire(name.as_str()))?;
         eprintln!(
             "{name} is removed, and its certificate revoked. Wipe its disks: they hold the domain's keys and sealed data."
         );
@@ -134,11 +132,14 @@ impl OperatorSession {
         host: Option<String>,
         port: Option<u16>,
     ) -> Result<String, OperationError> {
-        let region = self
-            .find_node(&self.fetch_report().await?, &name)?
-            .region
-            .parse()
-            .map_err(OperationError::refused)?;
+        let survey = self.fetch_report().await?;
+        // After a removal that was cut off, only the roster knows the node.
+        let region = match self.folder.read_roster(&self.folder.domain)?.nodes.remove(name.as_str())
+        {
+            Some(known) => known.region,
+            None => self.find_node(&survey, &name)?.region.clone(),
+        };
+        let region = region.parse().map_err(OperationError::refused)?;
         // What the invitation needs is checked before the node goes.
         self.folder.load_root()?;
         host.as_deref().map(|host| crate::machine::advertised_addresses(host, 0)).transpose()?;

@@ -12,6 +12,8 @@ mod invite;
 mod keys;
 mod members;
 mod recover;
+mod revoke;
+mod roster;
 mod session;
 mod status;
 

@@ -97,7 +97,7 @@ impl OperatorSession {
         );
         // Revoked nodes can't reach routers, even if they start again with a quorum of their own.
         for name in &own {
-            self.state(Action::RevokeName(name.to_string())).await?;
+            self.end_name(name).await?;
         }
         self.take_over_own(&survey, &pinned, &lost, true).await?;
         self.retire(&survey, &own).await?;
@@ -133,12 +133,10 @@ impl OperatorSession {
         names: &[NodeName],
     ) -> Result<(), OperationError> {
         self.hand_issuer_on(survey, names).await?;
-        let mut roster = self.folder.read_roster(&self.folder.domain)?;
         for name in names {
             self.state(Action::Remove(name.to_string())).await?;
-            roster.nodes.remove(name.as_str());
-            roster.invited.insert(name.to_string());
+            self.folder.update_roster(|roster| roster.retire(name.as_str()))?;
         }
-        self.folder.write_roster(&roster)
+        Ok(())
     }
 }

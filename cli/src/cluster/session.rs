@@ -20,7 +20,8 @@ use tonic::transport::Channel;
 
 use super::OperationError;
 use super::args::AccessArgs;
-use super::folder::{OperatorFolder, RosterNode};
+use super::folder::OperatorFolder;
+use super::roster::RosterNode;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -34,6 +35,7 @@ const STATEMENT_TIME_MAX: Duration = Duration::from_secs(20);
 
 pub(super) struct OperatorSession {
     pub(super) folder: OperatorFolder,
+    pub(super) verifier: Arc<PeerVerifier>,
     channels: ChannelFactory,
     first_contact: Option<HostAddress>,
 }
@@ -89,8 +91,9 @@ impl OperatorSession {
         let folder = OperatorFolder::open(access)?;
         let (verifier, credentials) =
             (PeerVerifier::new(&folder.bundle)?, Arc::new(load_credentials(&folder)?));
-        let channels = ChannelFactory::new(verifier, credentials, CONNECT_TIMEOUT);
-        Ok(Self { folder, channels, first_contact: access.node.clone() })
+        verifier.add_revocations(&folder.read_roster(&folder.domain)?.revocations());
+        let channels = ChannelFactory::new(Arc::clone(&verifier), credentials, CONNECT_TIMEOUT);
+        Ok(Self { folder, verifier, channels, first_contact: access.node.clone() })
     }
 
     pub(super) fn domain(&self) -> &str {
@@ -107,13 +110,23 @@ impl OperatorSession {
             .collect())
     }
 
-    fn connect(&self, address: &HostAddress) -> Result<OperationsClient<Channel>, OperationError> {
-        let nodes = ExpectedPeer::RoleInDomain(ProcessRole::Node, self.folder.domain.clone());
-        Ok(OperationsClient::new(self.channels.create_channel(address.clone(), nodes)?))
+    fn any_node(&self) -> ExpectedPeer {
+        ExpectedPeer::RoleInDomain(ProcessRole::Node, self.folder.domain.clone())
+    }
+
+    fn connect(
+        &self,
+        address: &HostAddress,
+        peer: ExpectedPeer,
+    ) -> Result<OperationsClient<Channel>, OperationError> {
+        Ok(OperationsClient::new(self.channels.create_channel(address.clone(), peer)?))
     }
 
     async fn ask(&self, address: HostAddress) -> Result<ClusterSurvey, OperationError> {
-        let answer = self.connect(&address)?.get_report(with_timeout(ReportRequest {})).await;
+        let answer = self
+            .connect(&address, self.any_node())?
+            .get_report(with_timeout(ReportRequest {}))
+            .await;
         let mut report = answer.map_err(node_error(&address))?.into_inner();
         Ok(ClusterSurvey {
             source: address,
@@ -154,25 +167,24 @@ impl OperatorSession {
                 ))
             })
         })?;
-        self.remember_nodes(&survey);
+        self.remember(&survey);
         Ok(survey)
     }
 
     /// Keeps the roster current. A folder that can't be written still serves.
-    fn remember_nodes(&self, survey: &ClusterSurvey) {
-        let Ok(before) = self.folder.read_roster(&self.folder.domain) else { return };
-        let mut roster = before.clone();
-        roster.is_founded = true;
-        roster.nodes.extend(self.own_nodes(survey).map(|node| {
-            (
-                node.name.clone(),
-                RosterNode { peers: node.peer_address.clone(), edge: node.edge_address.clone() },
-            )
-        }));
-        if roster != before
-            && let Err(error) = self.folder.write_roster(&roster)
-        {
-            tracing::warn!(%error, "the addresses of the nodes are not remembered");
+    fn remember(&self, survey: &ClusterSurvey) {
+        self.verifier.add_revocations(&survey.report.revocations);
+        let nodes = self.own_nodes(survey).cloned().map(|node| {
+            let KnownNode { name, region, peer_address: peers, edge_address: edge, .. } = node;
+            (name, RosterNode { region, peers, edge })
+        });
+        let written = self.folder.update_roster(|roster| {
+            roster.is_founded = true;
+            roster.nodes.extend(nodes);
+            roster.add_revocations(&survey.report.revocations);
+        });
+        if let Err(error) = written {
+            tracing::warn!(%error, "the addresses and revocations are not remembered");
         }
     }
 
@@ -198,19 +210,34 @@ impl OperatorSession {
         })
     }
 
-    async fn send(&self, address: &HostAddress, action: Action) -> Result<(), OperationError> {
-        let answer =
-            self.connect(address)?.apply(with_timeout(Operation { action: Some(action) })).await;
+    async fn send(
+        &self,
+        address: &HostAddress,
+        peer: ExpectedPeer,
+        action: Action,
+    ) -> Result<(), OperationError> {
+        let answer = self
+            .connect(address, peer)?
+            .apply(with_timeout(Operation { action: Some(action) }))
+            .await;
         answer.map(drop).map_err(node_error(address))
     }
 
-    /// Gives one node an order.
+    /// Gives one node an order. Orders carry keys, so no other node may answer at its address.
     pub(super) async fn apply_at(
         &self,
         node: &KnownNode,
         action: Action,
     ) -> Result<(), OperationError> {
-        self.send(&node.edge_address.parse().map_err(OperationError::refused)?, action).await
+        let exactly = ExpectedPeer::Exactly(ProcessIdentity {
+            cluster: self.folder.bundle.cluster.clone(),
+            domain: self.folder.domain.clone(),
+            region: node.region.parse().map_err(OperationError::refused)?,
+            role: ProcessRole::Node,
+            name: node.name.parse().map_err(OperationError::refused)?,
+        });
+        self.send(&node.edge_address.parse().map_err(OperationError::refused)?, exactly, action)
+            .await
     }
 
     /// Gives all nodes of the domain an order. One that fails does not keep it from the others.
@@ -238,7 +265,13 @@ impl OperatorSession {
     pub(super) async fn state(&self, action: Action) -> Result<(), OperationError> {
         let deadline = Instant::now() + STATEMENT_TIME_MAX;
         loop {
-            match self.send(&self.fetch_report().await?.source, action.clone()).await {
+            let source = self.fetch_report().await?.source;
+            match self.send(&source, self.any_node(), action.clone()).await {
+                Ok(()) if matches!(action, Action::RevokeName(_) | Action::RevokeKey(_)) => {
+                    // That node knows of the revocation, even if the others don't yet.
+                    self.ask(source).await.iter().for_each(|survey| self.remember(survey));
+                    return Ok(());
+                }
                 Err(OperationError::Node {
                     failure: Failure { kind: ErrorKind::Unavailable | ErrorKind::Uncertain, .. },
                     ..

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::certificates::CertificateAuthority;
+use bailiwick_net::certificates::{CertificateAuthority, NewKey};
 use bailiwick_net::clock::system_clock;
 use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
 use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
-use bailiwick_proto::edge::{Founding, JoinAnswer, JoinRequest};
+use bailiwick_proto::edge::{Founding, Invitation, JoinAnswer, JoinRequest};
 use bailiwick_proto::failure::Failure;
 use tokio::time::{Instant, sleep};
 
@@ -66,20 +66,24 @@ pub(super) fn answer_founder(
 
 /// Asks the contacts in turn, until the node with the issuing key answers or refuses.
 pub(super) async fn ask_issuer(
-    contacts: &[String],
+    invitation: &Invitation,
     invited: TlsCredentials,
     bundle: &TrustBundle,
-    public_key: Vec<u8>,
+    key: &NewKey,
 ) -> Result<JoinAnswer, OperationError> {
+    let invited_key = invited.details().first().map(|own| own.key_hash()).unwrap_or_default();
+    let join =
+        JoinRequest { public_key: key.public_key(), proof: key.prove_possession(&invited_key)? };
+    let (contacts, verifier) = (&invitation.contacts, PeerVerifier::new(bundle)?);
+    verifier.add_revocations(&invitation.revocations);
     let nodes = ExpectedPeer::RoleInDomain(ProcessRole::Node, invited.identity().domain.clone());
-    let channels =
-        ChannelFactory::new(PeerVerifier::new(bundle)?, Arc::new(invited), CONNECT_TIMEOUT);
+    let channels = ChannelFactory::new(verifier, Arc::new(invited), CONNECT_TIMEOUT);
     let (deadline, mut told) = (Instant::now() + WAIT_MAX, Vec::new());
     loop {
         let mut queue = VecDeque::from_iter(contacts.iter().map(|contact| (contact.clone(), true)));
         while let Some((contact, may_refer)) = queue.pop_front() {
             let address: HostAddress = contact.parse().map_err(OperationError::refused)?;
-            let mut request = tonic::Request::new(JoinRequest { public_key: public_key.clone() });
+            let mut request = tonic::Request::new(join.clone());
             request.set_timeout(CALL_TIMEOUT);
             let answer = EnrollmentClient::new(channels.create_channel(address, nodes.clone())?)
                 .join(request)

@@ -196,9 +196,7 @@ impl Joiner {
                     config.cluster.certificate_lifetime,
                 )?
             }
-            None => {
-                ask_issuer(&self.invitation.contacts, invited, &bundle, key.public_key()).await?
-            }
+            None => ask_issuer(&self.invitation, invited, &bundle, &key).await?,
         };
         bundle.with_entries(&answer.domains)?.save(&self.layout.dir.join(TRUST_DIR))?;
         self.write_config(&answer).await?;

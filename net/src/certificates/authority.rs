@@ -8,8 +8,10 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::edge::Credentials;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData as _, SanType, SubjectPublicKeyInfo,
+    KeyUsagePurpose, PublicKeyData as _, SanType, SigningKey as _, SubjectPublicKeyInfo,
 };
+use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use x509_parser::prelude::FromDer as _;
 
 use super::CertificateDetails;
 use super::credentials::read_private_key;
@@ -20,6 +22,9 @@ use crate::trust::read_ca;
 
 /// Clocks differ between machines, so a certificate is valid from this long before it was made.
 pub(crate) const BACKDATING_MS: i64 = 60 * 60 * 1000;
+
+/// No message of TLS begins like this, so a proof is never a signature of a handshake.
+const PROOF_PREFIX: &[u8] = b"bailiwick join";
 
 /// A key pair that has no certificate yet.
 pub struct NewKey(KeyPair);
@@ -52,6 +57,24 @@ impl NewKey {
     pub fn public_key(&self) -> Vec<u8> {
         self.0.subject_public_key_info()
     }
+
+    /// Proves that this key's holder uses the invitation whose key has the hash `invitation`.
+    ///
+    /// # Errors
+    /// [`PkiError`] if the cryptography fails.
+    pub fn prove_possession(&self, invitation: &[u8]) -> Result<Vec<u8>, PkiError> {
+        self.0.sign(&[PROOF_PREFIX, invitation].concat()).map_err(creation_error("a signature"))
+    }
+}
+
+/// Returns whether `proof` comes from [`NewKey::prove_possession`] of the holder of `public_key`.
+#[must_use]
+pub fn is_possession_proven(public_key: &[u8], invitation: &[u8], proof: &[u8]) -> bool {
+    x509_parser::x509::SubjectPublicKeyInfo::from_der(public_key).is_ok_and(|(_, key)| {
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key.subject_public_key.data)
+            .verify(&[PROOF_PREFIX, invitation].concat(), proof)
+            .is_ok()
+    })
 }
 
 /// A key that signs certificates.

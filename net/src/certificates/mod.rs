@@ -14,7 +14,7 @@ mod process;
 #[cfg(test)]
 mod tests;
 
-pub use authority::{CertificateAuthority, NewKey};
+pub use authority::{CertificateAuthority, NewKey, is_possession_proven};
 pub use credentials::{CertificateCell, TlsCredentials, read_credentials, write_credentials};
 pub(crate) use details::is_chain_ended;
 pub use details::{CertificateDetails, hash_public_key};

@@ -143,3 +143,15 @@ fn a_certificate_is_due_after_a_third_of_its_life_or_with_a_new_issuing_key() {
     assert!(due(&eu.issuer, vec![1], 0));
     assert!(!due(&eu.root, key(), 100), "the operator replaces what the root has signed");
 }
+
+#[test]
+fn only_the_holder_of_a_key_can_join_with_it() {
+    let (joined, thief) = (NewKey::generate().unwrap(), NewKey::generate().unwrap());
+    let is_proven = |by: &NewKey, invitation: &[u8]| {
+        let proof = by.prove_possession(invitation).unwrap();
+        is_possession_proven(&joined.public_key(), b"this one", &proof)
+    };
+    assert!(is_proven(&joined, b"this one"));
+    assert!(!is_proven(&thief, b"this one") && !is_proven(&joined, b"another"));
+    assert!(!is_possession_proven(&joined.public_key(), b"this one", &[]));
+}

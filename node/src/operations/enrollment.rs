@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::certificates::{CertificateDetails, hash_public_key};
+use bailiwick_net::certificates::{CertificateDetails, hash_public_key, is_possession_proven};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::enrollment_server::Enrollment;
 use bailiwick_proto::edge::{Credentials, JoinAnswer, JoinRequest, RenewRequest};
@@ -94,9 +94,12 @@ impl Enrollment for OperatorService {
         let role =
             invited.role.invited_as().ok_or_else(|| refused("joining needs an invitation"))?;
         let new = ProcessIdentity { role, ..invited };
-        Ok(Response::new(
-            self.admit(&new, invitation.key_hash(), &request.get_ref().public_key).await?,
-        ))
+        let (invitation, JoinRequest { public_key, proof }) =
+            (invitation.key_hash(), request.get_ref());
+        if !is_possession_proven(public_key, &invitation, proof) {
+            return Err(refused("the machine has not proven that it holds its key").into());
+        }
+        Ok(Response::new(self.admit(&new, invitation, public_key).await?))
     }
 
     /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.

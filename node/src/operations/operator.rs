@@ -161,6 +161,13 @@ impl OperatorService {
             nodes: self.list_nodes(),
             issuer: view.issuer_of(domain),
             former_issuer_keys,
+            revocations: view
+                .ledger
+                .revocations()
+                .iter()
+                .filter(|it| it.domain == domain.as_str())
+                .cloned()
+                .collect(),
             newest_log_version: LogVersion::NEWEST.number(),
             is_ready: self.cluster.unready_reasons().is_empty(),
         }

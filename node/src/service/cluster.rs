@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use bailiwick_core::ids::{DomainId, NodeId};
+use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::Mesh;
 use bailiwick_net::token::TokenScope;
@@ -192,7 +192,7 @@ impl ClusterService {
         }
         let request = StatusRequest { format: 1 };
         let asked = call_node(&self.mesh, node, STATUS_METHOD_ID, &request, within).await;
-        Some((node.clone(), v1::ClusterStatus::decode(asked?).ok()?))
+        Some((node.clone(), drop_hearsay(node, v1::ClusterStatus::decode(asked?).ok()?)))
     }
 
     fn domain_status(
@@ -258,6 +258,21 @@ fn node_status(
         pending,
         ..own.cloned().unwrap_or_default()
     }
+}
+
+/// Drops what `sender` can't know: the users groups of other domains, and the logs of other members.
+/// Operators recover and remove by this status, so another domain must not steer it.
+fn drop_hearsay(sender: &NodeId, mut status: v1::ClusterStatus) -> v1::ClusterStatus {
+    status.groups.retain(|told| {
+        let id = told.group.parse::<GroupId>();
+        id.is_ok_and(|id| id.pinned_to().is_none_or(|home| *home == sender.domain))
+    });
+    for member in status.groups.iter_mut().flat_map(|group| &mut group.members) {
+        if member.node != sender.name.as_str() || member.domain() != sender.domain.as_str() {
+            (member.last_term, member.last_index, member.staleness_ms) = (None, None, None);
+        }
+    }
+    status
 }
 
 /// One status of what nodes say of their own groups. The newest term knows the leader and the members;
@@ -380,6 +395,19 @@ mod tests {
         assert_eq!(state(Some(&waiting)), (false, vec!["wait".to_owned()]));
         assert_eq!(state(Some(&told(1, None, &[]))), (true, vec![]));
         assert_eq!(state(None), (false, vec!["it does not answer".to_owned()]));
+    }
+
+    #[test]
+    fn a_node_speaks_neither_for_another_domain_s_users_nor_for_another_s_log() {
+        let member = |domain| serde_json::json!({"node": "a", "domain": domain, "last_index": 9});
+        let group = |id| serde_json::json!({"group": id, "members": [member("eu"), member("us")]});
+        let told = serde_json::json!({"groups": [group("users-eu-0"), group("control")]});
+        let kept = drop_hearsay(&"us/a".parse().unwrap(), serde_json::from_value(told).unwrap());
+        let logs = kept.groups.iter().flat_map(|group| &group.members).map(|it| it.last_index);
+        assert_eq!(
+            (kept.groups[0].group.as_str(), Vec::from_iter(logs)),
+            ("control", vec![None, Some(9)])
+        );
     }
 
     #[test]
