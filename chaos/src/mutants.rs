@@ -89,8 +89,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::AppliedFalls => (Scenario::Calm, "applied only rises"),
         Mutant::SkipApply => (Scenario::Calm, "replicas agree"),
         Mutant::StaleRead => (Scenario::Partitions, "histories are linearizable"),
-        // The first confirmation fails before there is a leader, so the cluster does not even start.
-        Mutant::GiveUp => (Scenario::Partitions, "comes to its end"),
+        Mutant::GiveUp => (Scenario::Partitions, "heals"),
         Mutant::ShowExcluded => (Scenario::Calm, "filters hold"),
         Mutant::ForgetFloors => (Scenario::Calm, "floors hold"),
         Mutant::AdmitAbroad => (Scenario::Members, "members stand at home"),

@@ -24,7 +24,7 @@ pub struct ServeArgs {
     /// File with the configuration.
     #[arg(long)]
     pub config: PathBuf,
-    /// How the process lives and ends.
+    /// The options of the process.
     #[command(flatten)]
     pub process: ProcessArgs,
 }

@@ -80,7 +80,7 @@ pub struct RawConfig {
     /// The size at which the log begins a new file, at least 64 KiB. The log frees room a whole file at a time.
     #[schemars(extend("default" = LOG_SEGMENT_BYTES_DEFAULT))]
     pub log_segment_bytes: Option<u64>,
-    /// How the cluster begins, replaces voters, renews certificates and upgrades.
+    /// The settings for founding, voters, certificates and upgrades.
     #[serde(default)]
     pub cluster: RawCluster,
     /// Vault's transit engine, to wrap epoch keys. Without it they stand in `keys_dir` as they are.

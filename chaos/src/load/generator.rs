@@ -15,9 +15,8 @@ use tokio::time::Instant;
 use super::timer::ExactTimer;
 
 pub(super) const PATH: &str = "/v1/recommendations";
-/// The most requests in flight. A load generator that is itself overloaded measures nothing. Each request takes a
-/// connection, and the router closes those of one address beyond 2,048.
-const IN_FLIGHT_MAX: usize = 1024;
+/// The most requests in flight. A load generator that is itself overloaded measures nothing.
+const IN_FLIGHT_MAX: usize = 4096;
 
 /// The measurements at one load.
 pub(super) struct LoadResult {

@@ -126,7 +126,7 @@ pub(super) struct InviteArgs {
     /// The region in which the machine stands, such as eu-west.
     #[arg(long)]
     pub(super) region: RegionId,
-    /// What the machine becomes.
+    /// The role of the new process.
     #[arg(long, value_enum, default_value = "node")]
     pub(super) role: InvitedRole,
     /// Its name. The default is the region with the next free number.

@@ -18,7 +18,7 @@ use bailiwick_node::crypto::KeyFolder;
 
 use super::OperationError;
 use super::args::AccessArgs;
-use super::roster::Roster;
+use super::roster::MachineRoster;
 
 pub(super) const SETTINGS_FILE: &str = "settings.toml";
 pub(crate) const JWKS_FILE: &str = "jwks.json";
@@ -81,7 +81,7 @@ impl OperatorFolder {
         }
     }
 
-    pub(super) fn read_roster(&self, domain: &DomainId) -> Result<Roster, OperationError> {
+    pub(super) fn read_roster(&self, domain: &DomainId) -> Result<MachineRoster, OperationError> {
         let path = self.dir.join(domain.as_str()).join(ROSTER_FILE);
         toml::from_str(&read_or_empty(&path)?)
             .map_err(|error| OperationError::refused(format!("{}: {error}", path.display())))
@@ -90,7 +90,7 @@ impl OperatorFolder {
     /// Changes the roster of the own domain. It writes only if there is a difference.
     pub(super) fn update_roster(
         &self,
-        change: impl FnOnce(&mut Roster),
+        change: impl FnOnce(&mut MachineRoster),
     ) -> Result<(), OperationError> {
         let before = self.read_roster(&self.domain)?;
         let mut roster = before.clone();

@@ -13,14 +13,14 @@ use bailiwick_proto::edge::{Founding, Invitation, KnownNode};
 use super::args::{InviteArgs, InvitedRole};
 use super::folder::{JWKS_FILE, SETTINGS_FILE, read_or_empty};
 use super::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
-use super::roster::{Roster, RosterNode};
+use super::roster::{MachineRoster, RosterNode};
 use super::{OperationError, OperatorSession};
 use crate::machine::{advertised_addresses, check_settings};
 
 /// The line of a first node holds the domain's secrets, and lets a machine found. So it ends soon.
 const FOUNDING_MINUTES_MAX: u64 = 60;
 
-fn choose_name(args: &InviteArgs, roster: &Roster) -> Result<NodeName, OperationError> {
+fn choose_name(args: &InviteArgs, roster: &MachineRoster) -> Result<NodeName, OperationError> {
     let middle = if args.role == InvitedRole::Router { "-router" } else { "" };
     let mut names = (1..).map(|number: u32| format!("{}{middle}-{number}", args.region));
     let free =
@@ -35,7 +35,7 @@ impl OperatorSession {
         let (folder, home) = (&self.folder, self.folder.home());
         let is_first = self.check_first(args).await?;
         let roster =
-            if is_first { Roster::default() } else { folder.read_roster(&folder.domain)? };
+            if is_first { MachineRoster::default() } else { folder.read_roster(&folder.domain)? };
         let (settings, jwks) =
             (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);
         check_settings(&settings, !jwks.is_empty()).map_err(|error| {

@@ -1,4 +1,4 @@
-//! What the operator's folder knows of a domain's machines. It holds no secret.
+//! The operator's record of a domain's machines, invitations and revocations. It holds no secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Roster {
+pub(super) struct MachineRoster {
     /// True once a node of the domain has answered. No line for a first node is made afterwards.
     pub(super) is_founded: bool,
     /// The names that are not handed out again.
@@ -39,7 +39,7 @@ struct RosterInvitation {
     ends_at_ms: i64,
 }
 
-impl Roster {
+impl MachineRoster {
     /// Notes an invitation, and forgets those that have ended.
     pub(super) fn add_invitation(&mut self, name: &str, own: &CertificateDetails, now: UnixMillis) {
         self.invited.insert(name.to_owned());

@@ -43,7 +43,7 @@ fn describe_group(group: &v1::GroupStatus) -> String {
     )
 }
 
-/// Returns what somebody must mend, each with the mend.
+/// Returns the faults, each with its mend.
 fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
     let mut faults = status.placement_violations.clone();
     for node in status.domains.iter().flat_map(|domain| &domain.nodes) {

@@ -28,11 +28,11 @@ pub(crate) struct DoctorArgs {
 
 /// Prints each check as it is made, and counts the problems.
 #[derive(Default)]
-struct Checklist {
+struct DoctorReport {
     problem_count: usize,
 }
 
-impl Checklist {
+impl DoctorReport {
     fn record(&mut self, sound: impl Display, problems: impl IntoIterator<Item = impl Display>) {
         let count = problems
             .into_iter()
@@ -148,7 +148,7 @@ impl DoctorArgs {
         })?;
         let text = std::fs::read_to_string(&file)
             .map_err(bailiwick_net::secret::FileError::io("read", &file))?;
-        let mut list = Checklist::default();
+        let mut list = DoctorReport::default();
         // Only a router has a location.
         if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("location")) {
             let config = bailiwick_router::RawConfig::read(&file).and_then(RouterConfig::try_from);

@@ -21,13 +21,13 @@ pub(crate) struct ExampleArgs {
 }
 
 /// One setting or table of the schema.
-struct Setting<'a> {
+struct SettingEntry<'a> {
     name: &'a str,
     schema: &'a Value,
     is_required: bool,
 }
 
-impl<'a> Setting<'a> {
+impl<'a> SettingEntry<'a> {
     /// Returns the settings of a table: required ones first, and tables last as TOML needs it.
     fn list_in(table: &'a Value) -> Vec<Self> {
         let is_required = |name: &str| {
@@ -70,7 +70,7 @@ fn write_description(out: &mut String, schema: &Value) {
 }
 
 fn write_table(out: &mut String, table: &Value, is_active: bool) -> Result<(), OperationError> {
-    for setting in Setting::list_in(table) {
+    for setting in SettingEntry::list_in(table) {
         let is_active = is_active && setting.is_required;
         let mark = if is_active { "" } else { "# " };
         out.push('\n');

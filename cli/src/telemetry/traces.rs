@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_somebody_adds_to_a_span_does_not_leave_the_process() {
+    fn a_value_added_to_a_span_does_not_leave_the_process() {
         let (sender, exported) = channel();
         let provider = SdkTracerProvider::builder()
             .with_simple_exporter(AllowListExporter(Collector(sender)))

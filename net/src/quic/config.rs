@@ -30,7 +30,7 @@ pub struct QuicConfig {
 impl Default for QuicConfig {
     fn default() -> Self {
         Self {
-            idle_timeout: Duration::from_secs(4),
+            idle_timeout: Duration::from_secs(3),
             udp_buffer_bytes: 4 << 20,
             streams_max: 1024,
             stream_window_bytes: 2 << 20,

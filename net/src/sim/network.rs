@@ -26,7 +26,7 @@ use bailiwick_core::rng::SplitMix64;
 /// The number of incoming connections that may wait to be accepted.
 const ACCEPT_BACKLOG: usize = 256;
 /// A peer that is silent for this long counts as gone. [`crate::quic::QuicConfig`] has the same default.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The identity that a simulated process claims in a handshake, and the domain whose CA signed it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -142,7 +142,7 @@ pub(super) fn build_client() -> Result<Client, String> {
 /// Parses an address whose answers nobody on the way can change.
 ///
 /// # Errors
-/// What the address must be.
+/// The rule for the address.
 pub fn parse_safe_url(text: &str) -> Result<Url, String> {
     let is_safe = |url: &Url| {
         let is_local = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));

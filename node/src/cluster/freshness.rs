@@ -1,4 +1,4 @@
-//! What a replica knows of its own age, and of its leader.
+//! The age of a replica's state, and of its leader's last message.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

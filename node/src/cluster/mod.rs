@@ -22,6 +22,7 @@ pub use hello::{HelloBuilder, PeerStatuses, run_hello_loop};
 pub use incoming::{OnHello, PeerRpcHandler, PeerServices};
 pub use membership::MembershipKeeper;
 pub use network::PeerNetworkFactory;
-pub use pulse::{HEALTHY_AGE_MAX, run_pulse};
+pub(crate) use pulse::HEALTHY_AGE_MAX;
+pub use pulse::run_pulse;
 pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
 pub use seeds::{SeedList, SeedPeer};

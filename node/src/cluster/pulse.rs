@@ -18,10 +18,10 @@ use super::RaftGroup;
 const USERS_PULSE: Duration = Duration::from_millis(400);
 /// Groups that span domains elect after 4.5 s. It is a multiple of the other pulse, so that a node wakes once for both.
 const WIDE_PULSE: Duration = Duration::from_millis(1200);
-/// A follower that nobody reads asks at this age. The first read then asks by itself.
-const IDLE_AGE: Duration = Duration::from_millis(2200);
+/// A follower that nobody reads asks at the last pulse before this age. The first read then asks by itself.
+const IDLE_AGE_MAX: Duration = Duration::from_secs(2);
 /// No replica of a healthy group is older.
-pub const HEALTHY_AGE_MAX: Duration = Duration::from_secs(4);
+pub(crate) const HEALTHY_AGE_MAX: Duration = Duration::from_secs(4);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn pulse_of(group: &GroupId) -> Duration {
@@ -51,8 +51,8 @@ async fn switch_ticks(group: &RaftGroup, mut beats: Interval) {
 async fn confirm_state(group: &RaftGroup, mut beats: Interval) {
     loop {
         beats.tick().await;
-        let is_due =
-            group.recent_read_age().is_some() || group.staleness().is_none_or(|age| age > IDLE_AGE);
+        let is_due = group.recent_read_age().is_some()
+            || group.staleness().is_none_or(|age| age + pulse_of(group.id()) > IDLE_AGE_MAX);
         let age_max = match group.is_leader() {
             true => Duration::ZERO,
             false if is_due => pulse_of(group.id()) * 5 / 4,

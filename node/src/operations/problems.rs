@@ -1,4 +1,4 @@
-//! What a node finds wrong. `/readyz`, `bailiwick status` and the log all tell this one list.
+//! The problems of a node. `/readyz`, `bailiwick status` and the log all tell this one list.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,12 +19,12 @@ const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
 /// A problem is logged once two looks in a row have found it. So a normal start logs none.
 const LOOK_INTERVAL: Duration = Duration::from_secs(6);
 
-/// How bad a problem is.
+/// The severity of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
     /// The node is not ready.
     Blocking,
-    /// The node works, but somebody should act.
+    /// The node works, but the operator should act.
     Warning,
 }
 
@@ -35,7 +35,7 @@ pub struct NodeProblem {
     pub topic: &'static str,
     /// The problem and its mend.
     pub text: String,
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
 }
 

@@ -37,10 +37,8 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The certificate is a router's.
-    #[error(
-        "the certificate is not a node's; issue one with the role `node` (`bailiwick pki issue`)"
-    )]
-    WrongRole,
+    #[error("the certificate is {0}, a node's is due (`bailiwick pki issue`)")]
+    WrongRole(&'static str),
     /// A port can't be bound.
     #[error("cannot listen on {address}: {source}")]
     Bind {
@@ -138,7 +136,7 @@ impl StartError {
             Self::Group(error) => error.kind(),
             Self::Buffer(error) => error.kind(),
             Self::Owners { .. }
-            | Self::WrongRole
+            | Self::WrongRole(_)
             | Self::UnknownDomain(_)
             | Self::WrongKeys { .. } => ErrorKind::Invalid,
             Self::Bind { .. } | Self::Socket(_) => ErrorKind::Unavailable,

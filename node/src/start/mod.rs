@@ -205,8 +205,10 @@ impl Node {
         let certificates =
             Arc::new(ProcessCertificates::load(&config.credentials_dir, &config.trust_dir)?);
         let identity = certificates.credentials.identity().clone();
-        if identity.role != ProcessRole::Node {
-            return Err(StartError::WrongRole);
+        match identity.role {
+            ProcessRole::Node => {}
+            ProcessRole::Router => return Err(StartError::WrongRole("a router's")),
+            _ => return Err(StartError::WrongRole("an operator's or an invitation's")),
         }
         let tasks = tasks.child(identity.name.as_str());
         let services = tasks.child("services");

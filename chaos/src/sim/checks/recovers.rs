@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bailiwick_node::cluster::HEALTHY_AGE_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::sim::cluster::SimCluster;
@@ -13,6 +12,8 @@ use crate::sim::cluster::SimCluster;
 /// The cluster must be healthy within this time.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// A replica is stale if it was last confirmed longer ago than this.
+const STALENESS_MAX: Duration = Duration::from_secs(2);
 
 /// Returns how long the recovery took.
 ///
@@ -57,7 +58,7 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
             progress.leaders.insert(leader);
             let state = group.reader().applied_state();
             progress.places.insert((state.applied_index(), state.hash.to_bytes()));
-            if group.staleness().is_none_or(|age| age > HEALTHY_AGE_MAX) {
+            if group.staleness().is_none_or(|age| age > STALENESS_MAX) {
                 progress.stale.push(node.name().to_string());
             }
         }

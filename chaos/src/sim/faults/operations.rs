@@ -1,4 +1,4 @@
-//! What operators do: drain a node, replace one that burned, recover a quorum, add a key epoch.
+//! The orders of operators: drain a node, replace one that burned, recover a quorum, add a key epoch.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
