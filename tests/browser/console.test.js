@@ -182,8 +182,8 @@ test("the cluster's page shows where the groups are, and follows a drain without
   const state = join(folder, ".bailiwick");
   const [, node] = readFileSync(join(state, "nodes/eu-west-1/node.toml"), "utf8").match(/^edge = "([\d.:]+)"/m);
   const access = ["--dir", join(state, "pki"), "--domain", "eu", "--node", node];
-  execFileSync(process.env.BAILIWICK, ["cluster", "drain", "eu-west-2", ...access]);
-  await see(ada, ".machines li", /eu-west-2 drained/);
+  execFileSync(process.env.BAILIWICK, ["cluster", "drain", "eu-west-3", ...access]);
+  await see(ada, ".machines li", /eu-west-3 drained/);
   await audit(ada, "cluster");
 });
 

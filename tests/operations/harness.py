@@ -126,6 +126,8 @@ class Load:
         body = {"events": [{"id": event, "kind": "view", "item": f"i{self.count % 20}"}]}
         status, text = call(f"{self.edge}/v1/events", "POST", body, self.token)
         assert status in (200, 202), f"events: {status} {text}"
+        # An event that is only counted is a poorer answer. The export could never show it.
+        assert json.loads(text)["stored"] in ("linked@eu", "buffer@eu"), f"{event}: {text}"
         self.acknowledged.add(event)
         require(f"{self.edge}/v1/me/interests", "PUT", {"categories": [event]}, self.token)
         slate = require(f"{self.edge}/v1/recommendations", "POST", {}, self.token)

@@ -31,7 +31,10 @@ class Network:
 
     def publish(self, extra=""):
         lines = [f"10.77.0.{number} {name}\n" for name, number in self.names.items()]
-        self.hosts.write_text("127.0.0.1 localhost\n" + "".join(lines) + extra)
+        # One write of a fixed size, so that no lookup finds the file empty.
+        self.hosts.touch()
+        with self.hosts.open("r+") as file:
+            file.write(("127.0.0.1 localhost\n" + "".join(lines) + extra).ljust(1023) + "\n")
 
     def plug(self, name):
         """Gives the name a new machine, at an address that none has had."""

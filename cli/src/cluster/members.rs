@@ -3,9 +3,10 @@
 use bailiwick_core::ids::NodeName;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1;
+use tokio::time::{Instant, sleep};
 
 use super::args::{InviteArgs, InvitedRole};
-use super::session::ClusterSurvey;
+use super::session::{ClusterSurvey, POLL_INTERVAL, STATEMENT_TIME_MAX};
 use super::{OperationError, OperatorSession, print_line};
 
 /// Routers hear of a drained node with their next lease, and then finish what they have sent to it.
@@ -54,7 +55,7 @@ impl OperatorSession {
 
     async fn take_leadership(&self, name: &NodeName) -> Result<(), OperationError> {
         self.state(Action::Drain(name.to_string())).await?;
-        let routers_know = tokio::time::sleep(ROUTER_DELAY);
+        let routers_know = sleep(ROUTER_DELAY);
         self.wait_until(|survey| {
             let leads = |group: &&v1::GroupStatus| {
                 self.find_member(group, name).is_some_and(|member| member.leads)
@@ -71,22 +72,28 @@ impl OperatorSession {
         Ok(())
     }
 
-    fn check_leave(&self, survey: &ClusterSurvey, name: &NodeName) -> Result<(), OperationError> {
-        self.find_node(survey, name)?;
-        if !survey
-            .statuses_in(self.domain())
-            .any(|node| node.node != name.as_str() && node.ready && !node.draining)
-        {
-            return Err(OperationError::refused(format!(
-                "no other node of {} is ready to take over from {name}",
-                self.domain()
-            )));
+    /// Checks that the domain can do without a node. If that node has led, the others first need an election.
+    async fn check_leave(&self, name: &NodeName) -> Result<(), OperationError> {
+        let (domain, deadline) = (self.domain(), Instant::now() + STATEMENT_TIME_MAX);
+        let is_heir =
+            |node: &v1::NodeStatus| node.node != name.as_str() && node.ready && !node.draining;
+        loop {
+            let survey = self.fetch_report().await?;
+            self.find_node(&survey, name)?;
+            if survey.statuses_in(domain).any(is_heir) {
+                return self.check_quorum_without(&survey, name);
+            }
+            if Instant::now() > deadline {
+                return Err(OperationError::refused(format!(
+                    "no other node of {domain} is ready to take over from {name}"
+                )));
+            }
+            sleep(POLL_INTERVAL).await;
         }
-        self.check_quorum_without(survey, name)
     }
 
     pub(super) async fn drain(&self, name: &NodeName) -> Result<(), OperationError> {
-        self.check_leave(&self.fetch_report().await?, name)?;
+        self.check_leave(name).await?;
         self.take_leadership(name).await?;
         print_line(format_args!(
             "{name} leads nothing and gets no requests. `bailiwick cluster drain {name} --undo` ends that."
@@ -105,7 +112,7 @@ impl OperatorSession {
         let roster = self.folder.read_roster(&self.folder.domain)?;
         // A removal that was cut off goes on.
         if self.find_node(&survey, name).is_ok() || !roster.nodes.contains_key(name.as_str()) {
-            self.check_leave(&survey, name)?;
+            self.check_leave(name).await?;
             self.take_leadership(name).await?;
             self.hand_issuer_on(&survey, std::slice::from_ref(name)).await?;
             self.state(Action::Remove(name.to_string())).await?;

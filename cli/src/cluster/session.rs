@@ -29,9 +29,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 const SESSION_LIFETIME: Duration = Duration::from_secs(3600);
 /// The longest wait for the cluster to follow an order. The order holds beyond it.
 const WAIT_MAX: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// A statement is tried this long, which outlasts an election.
-const STATEMENT_TIME_MAX: Duration = Duration::from_secs(20);
+pub(super) const STATEMENT_TIME_MAX: Duration = Duration::from_secs(20);
 
 pub(super) struct OperatorSession {
     pub(super) folder: OperatorFolder,

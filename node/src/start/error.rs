@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::quic::QuicError;
@@ -106,7 +107,11 @@ impl StartError {
     #[must_use]
     pub fn describe(&self) -> String {
         let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
-        let refusal = causes.find_map(|cause| cause.downcast_ref::<io::Error>());
+        let refusal = causes.find_map(|cause| {
+            // The errors of log and store are shared between callers.
+            let shared = cause.downcast_ref::<Arc<io::Error>>();
+            shared.map(Arc::as_ref).or_else(|| cause.downcast_ref())
+        });
         let mend = match refusal.map(io::Error::kind) {
             Some(io::ErrorKind::ReadOnlyFilesystem) => {
                 "; mount the disk for writing, or replace the node"
