@@ -108,6 +108,8 @@ impl TestCluster {
             let folder = at.join("keys").join(domain);
             let receipt_key =
                 keys::create_with_receipt_seed(&folder, &SecretKey::new([number; 32])).unwrap();
+            // The row key chooses the items that training holds out, so a random one would change the models.
+            std::fs::write(folder.join("row.key"), [number; 32]).unwrap();
             let trust = DomainTrust { ca: Vec::new(), receipt_key };
             bundle.domains.insert(domain.parse::<DomainId>().unwrap(), trust);
         }
