@@ -99,9 +99,10 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
             (Scenario::Authority, OWN_DOMAIN_ONLY)
         }
         Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),
-        Mutant::LeadWhileDrained | Mutant::KeepRemoved | Mutant::EpochEarly => {
-            (Scenario::Operations, OPERATORS_OBEYED)
-        }
+        Mutant::LeadWhileDrained
+        | Mutant::KeepRemoved
+        | Mutant::EpochEarly
+        | Mutant::TrustRevoked => (Scenario::Operations, OPERATORS_OBEYED),
     }
 }
 

@@ -38,7 +38,7 @@ pub struct ProcessArgs {
     /// Let the system write a core dump when the process crashes. It contains keys and personal data.
     #[arg(long, env = "BAILIWICK_ALLOW_CORE_DUMPS", value_parser = FalseyValueParser::new())]
     pub allow_core_dumps: bool,
-    /// If a node can't start, let it tell the reason at /readyz for this long before it ends.
+    /// If a node can't start, let it tell the reason at /readyz and in `status` for this long before it ends.
     #[arg(long, env = "BAILIWICK_EXPLAIN_FAILURE_SECONDS", default_value_t = 0)]
     pub explain_failure_seconds: u32,
 }
@@ -142,17 +142,18 @@ pub(crate) async fn serve_node(
 ) -> Result<(), ServeError> {
     let config = node::RawConfig::load(file).and_then(node::NodeConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
-    let (tasks, admin) = (TaskSupervisor::new(), config.listen_admin);
-    let node = match Node::start(config, &tasks).await {
+    let tasks = TaskSupervisor::new();
+    let node = match Node::start(config.clone(), &tasks).await {
         Ok(node) => node,
         Err(error) => {
             if args.explain_failure_seconds > 0 {
                 tracing::error!("this node can't start: {}", error.describe());
                 tasks.shutdown(STOP_TIMEOUT).await;
                 let limit = Duration::from_secs(args.explain_failure_seconds.into());
-                let explained = tokio::time::timeout(limit, explain_start_failure(admin, &error));
-                // The log has the reason, even if the admin port is taken.
-                let _ = stop.run_until_cancelled(explained).await;
+                let tasks = TaskSupervisor::new();
+                let explained = explain_start_failure(&config, &error, &tasks);
+                let _ = stop.run_until_cancelled(tokio::time::timeout(limit, explained)).await;
+                tasks.shutdown(STOP_TIMEOUT).await;
             }
             return Err(Box::new(error).into());
         }

@@ -1,9 +1,10 @@
-//! The activity of a peer: the time when it was last heard, and the counters of its bytes.
+//! The activity of a peer: its connections to this process, when it was last heard, and the counters of its bytes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::metrics::NetMetrics;
@@ -12,6 +13,10 @@ use crate::metrics::NetMetrics;
 #[derive(Debug)]
 pub(crate) struct PeerActivity {
     pub(crate) metrics: Arc<NetMetrics>,
+    /// The number of open connections that the peer has dialed.
+    pub(crate) incoming_connections: AtomicU64,
+    /// Is notified of each new one.
+    pub(crate) has_dialed: Notify,
     epoch: Instant,
     /// Milliseconds after `epoch`, plus one. Zero means never.
     last_heard_ms: AtomicU64,
@@ -19,7 +24,13 @@ pub(crate) struct PeerActivity {
 
 impl PeerActivity {
     pub(crate) fn new(metrics: Arc<NetMetrics>) -> Self {
-        Self { metrics, epoch: Instant::now(), last_heard_ms: AtomicU64::new(0) }
+        Self {
+            metrics,
+            incoming_connections: AtomicU64::new(0),
+            has_dialed: Notify::new(),
+            epoch: Instant::now(),
+            last_heard_ms: AtomicU64::new(0),
+        }
     }
 
     /// Records that a frame of `bytes` arrived from the peer.

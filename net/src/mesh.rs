@@ -9,8 +9,10 @@ use std::time::Duration;
 use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::Revocation;
+use futures::future::join;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PeerActivity;
@@ -71,7 +73,7 @@ type DialResult = Result<Arc<AnyLink>, String>;
 
 enum LinkState {
     Idle,
-    Dialing { since: Instant, result: watch::Receiver<Option<DialResult>> },
+    Dialing(watch::Receiver<Option<DialResult>>),
     Connected(Arc<AnyLink>),
     BackingOff { until: Instant, why: String },
 }
@@ -179,22 +181,31 @@ impl Mesh {
         Ok(connection.peer_identity().node_id())
     }
 
-    /// Returns whether a connection to the peer is open.
+    /// Returns whether a connection with the peer is open, whichever side has dialed.
     ///
     /// Keep-alive packets run on it, so a silent peer counts as gone after the transport's idle timeout.
     #[must_use]
     pub fn is_connected(&self, peer: &NodeId) -> bool {
-        let slots = self.lock_slots();
-        slots.get(peer).is_some_and(|slot| match &slot.state {
-            LinkState::Connected(link) => link.disconnect_reason().is_none(),
-            LinkState::Idle | LinkState::Dialing { .. } | LinkState::BackingOff { .. } => false,
+        self.lock_slots().get(peer).is_some_and(|slot| {
+            slot.has_link() || slot.activity.incoming_connections.load(Ordering::Relaxed) > 0
         })
+    }
+
+    /// Returns whether this process can call the peer without a dial.
+    #[must_use]
+    pub fn has_link(&self, peer: &NodeId) -> bool {
+        self.lock_slots().get(peer).is_some_and(PeerSlot::has_link)
     }
 
     /// Returns when a frame of the peer last arrived, whichever side had dialed.
     #[must_use]
     pub fn last_heard(&self, peer: &NodeId) -> Option<Instant> {
         self.lock_slots().get(peer).and_then(|slot| slot.activity.last_heard())
+    }
+
+    /// Refuses the certificates that are revoked, and cuts their connections.
+    pub fn add_revocations(&self, revocations: &[Revocation]) {
+        self.0.transport.add_revocations(revocations);
     }
 
     /// Serves peers with `handler` until the mesh is shut down.
@@ -253,16 +264,14 @@ impl Mesh {
         slot.reset_if_stale(&entry);
         match &slot.state {
             LinkState::Connected(link) => return Ok(DialAttempt::Connected(link.clone())),
-            LinkState::Dialing { result, .. } => {
-                return Ok(DialAttempt::Dialing(result.clone()));
-            }
+            LinkState::Dialing(result) => return Ok(DialAttempt::Dialing(result.clone())),
             LinkState::BackingOff { why, .. } => {
                 return Err(ConnectError::Unreachable { peer: peer.clone(), why: why.clone() });
             }
             LinkState::Idle => {}
         }
         let (result_sender, dial_result) = watch::channel(None);
-        slot.state = LinkState::Dialing { since: Instant::now(), result: dial_result.clone() };
+        slot.state = LinkState::Dialing(dial_result.clone());
         let (inner, activity, peer) = (self.0.clone(), slot.activity.clone(), peer.clone());
         self.0.tasks.spawn_cancellable("dial", async move {
             let outcome = inner.dial_peer(&peer, &entry, activity).await;
@@ -280,6 +289,10 @@ enum DialAttempt {
 }
 
 impl PeerSlot {
+    fn has_link(&self) -> bool {
+        matches!(&self.state, LinkState::Connected(link) if link.disconnect_reason().is_none())
+    }
+
     /// Drops a connection that is lost or leads to an old address, and a back-off that is over.
     fn reset_if_stale(&mut self, entry: &PeerEntry) {
         if self.dialed_entry.as_ref() != Some(entry) {
@@ -291,7 +304,7 @@ impl PeerSlot {
             LinkState::Connected(link) => link.disconnect_reason().is_some(),
             LinkState::BackingOff { until, .. } => *until <= Instant::now(),
             // A cancelled dial has dropped its sender and never brings a result.
-            LinkState::Dialing { result, .. } => result.has_changed().is_err(),
+            LinkState::Dialing(result) => result.has_changed().is_err(),
             LinkState::Idle => false,
         };
         if over {
@@ -302,7 +315,7 @@ impl PeerSlot {
     fn take_link(&mut self) -> Option<Arc<AnyLink>> {
         match std::mem::replace(&mut self.state, LinkState::Idle) {
             LinkState::Connected(link) => Some(link),
-            LinkState::Idle | LinkState::Dialing { .. } | LinkState::BackingOff { .. } => None,
+            LinkState::Idle | LinkState::Dialing(_) | LinkState::BackingOff { .. } => None,
         }
     }
 }
@@ -347,10 +360,15 @@ impl MeshInner {
     ) -> DialResult {
         add_to_counter(&self.metrics.dials, 1);
         let dialer = self.new_dialer(entry.addr.clone());
-        let connection = dialer
-            .dial(entry.expected_peer.clone())
-            .await
-            .map_err(|disconnect| disconnect.to_string())?;
+        let dial = || dialer.dial(entry.expected_peer.clone());
+        // A peer that dials this process is back, perhaps at another address. A stalled dial then starts again.
+        let is_outdated = join(activity.has_dialed.notified(), sleep(DIAL_STALLED_AFTER));
+        let dialed = tokio::select! {
+            biased;
+            dialed = dial() => dialed,
+            _ = is_outdated => dial().await,
+        };
+        let connection = dialed.map_err(|disconnect| disconnect.to_string())?;
         let found = connection.peer_identity().node_id();
         if found != *peer {
             connection.close();
@@ -376,8 +394,6 @@ impl MeshInner {
                 slot.failures = 0;
                 slot.state = LinkState::Connected(link.clone());
             }
-            // A later dial has overtaken this one.
-            Err(_) if matches!(slot.state, LinkState::Connected(_)) => {}
             Err(why) => {
                 add_to_counter(&self.metrics.dial_failures, 1);
                 slot.failures = slot.failures.saturating_add(1);
@@ -435,7 +451,8 @@ impl MeshInner {
         let _counted = GaugeGuard::increment(&self.incoming_connections);
         let _shown = GaugeGuard::increment(&self.metrics.connections_in);
         let activity = self.register_incoming_peer(&connection.peer_identity().node_id());
-        let context = self.new_peer_context(connection.peer_identity().clone(), activity);
+        let _open = GaugeGuard::increment(&activity.incoming_connections);
+        let context = self.new_peer_context(connection.peer_identity().clone(), activity.clone());
         dispatcher.serve_connection(connection, context).await;
     }
 
@@ -443,14 +460,10 @@ impl MeshInner {
     fn register_incoming_peer(&self, peer: &NodeId) -> Arc<PeerActivity> {
         let mut slots = self.lock_slots();
         let slot = self.get_or_insert_slot(&mut slots, peer);
-        let is_outdated = match &slot.state {
-            LinkState::BackingOff { .. } => true,
-            LinkState::Dialing { since, .. } => since.elapsed() > DIAL_STALLED_AFTER,
-            LinkState::Idle | LinkState::Connected(_) => false,
-        };
-        if is_outdated {
+        if matches!(slot.state, LinkState::BackingOff { .. }) {
             slot.state = LinkState::Idle;
         }
+        slot.activity.has_dialed.notify_waiters();
         slot.activity.record_received(0);
         slot.activity.clone()
     }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_proto::edge::Revocation;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
@@ -202,6 +203,10 @@ impl Transport for QuicTransport {
             let incoming = self.accept_with_place().await?;
             Some(Box::new(incoming) as Box<dyn Incoming>)
         })
+    }
+
+    fn add_revocations(&self, revocations: &[Revocation]) {
+        self.peer_verifier.add_revocations(revocations);
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

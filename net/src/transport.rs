@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_proto::edge::Revocation;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
@@ -151,6 +152,9 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Waits for the next incoming connection. Returns `None` once the transport is closed.
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>>;
+
+    /// Refuses the certificates that are revoked, and cuts their connections.
+    fn add_revocations(&self, revocations: &[Revocation]);
 
     /// Returns the address on which this process listens.
     ///

@@ -52,11 +52,13 @@ pub enum Mutant {
     KeepRemoved,
     /// A node wraps keys under a new epoch before the others have it.
     EpochEarly,
+    /// A running node goes on trusting a revoked certificate.
+    TrustRevoked,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -81,6 +83,7 @@ impl Mutant {
         Self::LeadWhileDrained,
         Self::KeepRemoved,
         Self::EpochEarly,
+        Self::TrustRevoked,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -111,6 +114,7 @@ impl Mutant {
             Self::LeadWhileDrained => "lead-while-drained",
             Self::KeepRemoved => "keep-removed",
             Self::EpochEarly => "epoch-early",
+            Self::TrustRevoked => "trust-revoked",
         }
     }
 }

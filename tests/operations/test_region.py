@@ -7,12 +7,19 @@ import subprocess
 import tempfile
 import time
 import unittest
+import zlib
 from pathlib import Path
 
 from harness import PROGRAM, Load, Login, Process, call, eventually, put_items, require
 from machines import OPERATOR_ADDRESS, MockServices, Network, shell
 
 EDGE = "http://edge:8080"
+
+
+def write_layout_version(meta, version):
+    """Makes a data directory one of another release. Of two values of a field, the last counts."""
+    magic, body = meta.read_bytes()[:8], meta.read_bytes()[12:] + bytes([1 << 3, version])
+    meta.write_bytes(magic + zlib.crc32(body).to_bytes(4, "little") + body)
 
 
 class Region(unittest.TestCase):
@@ -36,10 +43,6 @@ class Region(unittest.TestCase):
     def nodes(self):
         domains = json.loads(self.operate("status", "--json", fails=None))["domains"]
         return {node["node"]: node for domain in domains for node in domain["nodes"]}
-
-    def group(self, name):
-        groups = json.loads(self.operate("status", "--json", fails=None))["groups"]
-        return next(group for group in groups if group["group"] == name)
 
     def wait_until_well(self, count):
         def look():
@@ -257,7 +260,7 @@ class Region(unittest.TestCase):
         self.assertRegex(plan, "users-eu-0 goes on with eu/eu-west-1.*withdrawals of consent")
         eventually(lambda: self.operate(*drill, "--accept-loss"), seconds=20)
         eventually(load.check_stored)
-        self.add("f")
+        self.add("f", "--name", "fresh")
         self.add("g")
         self.wait_until_well(4)
         self.load("ida").finish()
@@ -275,19 +278,28 @@ class Region(unittest.TestCase):
     def test_12_a_node_that_cannot_start_tells_why(self):
         def refuses(words, **env):
             self.net.join("f", self.lines["f"], BAILIWICK_EXPLAIN_FAILURE_SECONDS="60", **env)
-            self.assert_told("f", None, words)
+            self.assert_told("f", "fresh", words)
             self.assertEqual(call("http://f:7200/readyz")[0], 503)
             self.net.processes["f"].kill()
 
         self.net.processes["f"].stop()
-        self.net.processes["g"].stop()
-        refuses("name this node's own folder", BAILIWICK_NODE_DATA_DIR=str(self.folder / "g/data"))
-        data = self.folder / "f/data"
+        data, other = self.folder / "f/data", self.folder / "other"
+        other.mkdir()
+        shutil.copy(self.folder / "g/data/meta", other)
+        refuses("name this node's own folder", BAILIWICK_NODE_DATA_DIR=str(other))
+        write_layout_version(other / "meta", 99)
+        refuses("install the newer release again", BAILIWICK_NODE_DATA_DIR=str(other))
         shell(f"mount --bind {data} {data}; mount -o remount,ro,bind {data}")
         self.addCleanup(shell, f"umount --lazy {data}")
         refuses("mount the disk for writing")
 
-    def test_13_an_invitation_ends(self):
+    def test_13_a_wrong_clock_is_told(self):
+        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+        clock = {"LD_PRELOAD": str(library), "FAKETIME": "+90", "DONT_FAKE_MONOTONIC": "1"}
+        self.net.join("f", self.lines["f"], **clock)
+        self.assert_told("f", "fresh", "set it by NTP")
+
+    def test_14_an_invitation_ends(self):
         line, ended_at = self.brief_line
         eventually(lambda: time.time() > ended_at)
         self.assertIn("the invitation ended", self.refusal_of_join("x", line))

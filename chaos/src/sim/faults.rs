@@ -165,6 +165,7 @@ impl FaultInjector {
             FaultKind::Drain => self.drain_node(cluster).await,
             FaultKind::BurnNode => self.burn_node(cluster).await,
             FaultKind::BurnQuorum => self.burn_quorum(cluster).await,
+            FaultKind::Revoke => self.revoke_node(cluster).await,
             FaultKind::NewEpoch => self.add_epoch(cluster).await,
         }
     }

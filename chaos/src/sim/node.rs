@@ -83,6 +83,7 @@ pub struct SimNode {
     slow_us: Arc<AtomicU64>,
     log_reserve: LogReserve,
     start_count: u64,
+    certified_at: UnixMillis,
     running: Option<RunningNode>,
 }
 
@@ -107,6 +108,7 @@ impl SimNode {
             slow_us,
             log_reserve: LogReserve::default(),
             start_count: 0,
+            certified_at: UnixMillis(0),
             running: None,
         }
     }
@@ -156,6 +158,11 @@ impl SimNode {
     /// Sets its clock ahead of the others', or behind if `skew_ms` is negative.
     pub fn set_clock_skew(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::Relaxed);
+    }
+
+    /// Gives it a certificate of that date, from its next start on.
+    pub fn set_certified_at(&mut self, certified_at: UnixMillis) {
+        self.certified_at = certified_at;
     }
 
     /// Sets the longest extra delay of its disk for each batch.
@@ -262,7 +269,8 @@ impl SimNode {
 
     async fn open_core(&self, tasks: &TaskSupervisor) -> Result<NodeCore, SimError> {
         let setup = &self.plan;
-        let identity = SimIdentity::with_own_ca(setup.identity.clone());
+        let identity =
+            SimIdentity::with_own_ca(setup.identity.clone()).certified_at(self.certified_at);
         let accepts = ExpectedPeer::Role(ProcessRole::Node);
         let transport =
             self.links.node_network().bind_transport(setup.peer_address, identity, accepts)?;

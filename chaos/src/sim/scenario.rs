@@ -62,6 +62,8 @@ pub enum FaultKind {
     BurnQuorum,
     /// The nodes of a domain get a new epoch key, one long before the others.
     NewEpoch,
+    /// A leader's certificate is revoked, and the node later gets a new one.
+    Revoke,
 }
 
 /// The scenarios, by the faults that they draw.
@@ -164,7 +166,9 @@ impl Scenario {
             Self::Upgrade => &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate],
             Self::Authority => &[K::RogueNode, K::MissedMembers],
             Self::Law => &[K::DomainCut, K::Deaf, K::SomeWays, K::PowerCut, K::Restart, K::Clock],
-            Self::Operations => &[K::Drain, K::BurnNode, K::BurnQuorum, K::NewEpoch, K::PowerCut],
+            Self::Operations => {
+                &[K::Drain, K::BurnNode, K::BurnQuorum, K::NewEpoch, K::Revoke, K::PowerCut]
+            }
             Self::Everything => &[
                 K::PowerCut,
                 K::PowerCutAtCall,

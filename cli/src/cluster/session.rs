@@ -15,7 +15,7 @@ use bailiwick_proto::edge::{ClusterReport, KnownNode, Operation, ReportRequest};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use futures::future::select_ok;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
 use super::OperationError;
@@ -24,6 +24,8 @@ use super::folder::OperatorFolder;
 use super::roster::RosterNode;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The wait for a node that its peers don't reach. Mostly it is gone.
+const SILENT_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The life of the certificate that a command makes for itself.
 const SESSION_LIFETIME: Duration = Duration::from_secs(3600);
@@ -133,6 +135,17 @@ impl OperatorSession {
             status: report.status.take().unwrap_or_default(),
             report,
         })
+    }
+
+    /// Asks a node why it can't start. `None` if it does not say so.
+    pub(super) async fn fetch_start_failure(&self, node: &KnownNode) -> Option<String> {
+        let asked = timeout(SILENT_NODE_TIMEOUT, self.ask(node.edge_address.parse().ok()?)).await;
+        match asked.ok()?.err()? {
+            OperationError::Node { failure, .. } if failure.kind == ErrorKind::Broken => {
+                Some(failure.message)
+            }
+            _ => None,
+        }
     }
 
     /// Asks all known nodes. The first answer of one that is ready counts, or else the one that knows most.

@@ -3,9 +3,11 @@
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
 
+use super::session::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
+const START_FAILURE: &str = "it can't start";
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -52,6 +54,8 @@ fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
             faults.extend(
                 node.pending.iter().chain(&node.warnings).map(|text| format!("{name}: {text}")),
             );
+        } else if let Some(why) = node.pending.iter().find(|why| why.starts_with(START_FAILURE)) {
+            faults.push(format!("{name}: {why}"));
         } else {
             faults.push(format!(
                 "{name} does not answer: read its log or /readyz, or run `bailiwick doctor` there; if it is lost, `bailiwick cluster replace {name}`"
@@ -121,8 +125,23 @@ fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String
 }
 
 impl OperatorSession {
+    /// A node that can't start is silent to its peers, but may answer its operator.
+    async fn add_start_failures(&self, survey: &mut ClusterSurvey) {
+        let known = Vec::from_iter(self.own_nodes(survey).cloned());
+        let own = survey.status.domains.iter_mut().filter(|own| own.domain == self.domain());
+        let silent = own.flat_map(|own| &mut own.nodes).filter(|node| !node.reachable);
+        let asked = silent.map(|node| async {
+            let known = known.iter().find(|known| known.name == node.node)?;
+            node.pending =
+                vec![format!("{START_FAILURE}: {}", self.fetch_start_failure(known).await?)];
+            Some(())
+        });
+        futures::future::join_all(asked).await;
+    }
+
     pub(super) async fn show_status(&self, is_json: bool) -> Result<(), OperationError> {
-        let survey = self.fetch_report().await?;
+        let mut survey = self.fetch_report().await?;
+        self.add_start_failures(&mut survey).await;
         let mut faults = list_faults(&survey.status);
         if survey.status.domains.is_empty() {
             faults.push(format!(

@@ -60,6 +60,18 @@ impl CertificateDetails {
     }
 }
 
+/// Returns whether a revocation names `holder`, and came after its certificate.
+pub(crate) fn is_name_revoked(
+    holder: &ProcessIdentity,
+    certified_at: UnixMillis,
+    revoked: &Revocation,
+) -> bool {
+    !holder.role.needs_root()
+        && revoked.domain == holder.domain.as_str()
+        && revoked.name == holder.name.as_str()
+        && certified_at.0 <= revoked.at_ms
+}
+
 /// Returns whether a revocation ends the `chain` of `holder`. A domain revokes only its own certificates.
 pub(crate) fn is_chain_ended(
     chain: &[CertificateDetails],
@@ -67,13 +79,8 @@ pub(crate) fn is_chain_ended(
     revoked: &Revocation,
 ) -> bool {
     let Some((leaf, signers)) = chain.split_first() else { return true };
-    if revoked.domain != holder.domain.as_str() {
-        return false;
-    }
-    if !revoked.name.is_empty() {
-        return !holder.role.needs_root()
-            && revoked.name == holder.name.as_str()
-            && leaf.not_before.0 <= revoked.at_ms;
+    if revoked.domain != holder.domain.as_str() || !revoked.name.is_empty() {
+        return is_name_revoked(holder, leaf.not_before, revoked);
     }
     let is_spared = revoked.spared.get(holder.name.as_str()) == Some(&leaf.key_hash());
     leaf.key_hash() == revoked.key

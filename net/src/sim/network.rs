@@ -9,12 +9,14 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use bailiwick_core::ids::{DomainId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeName, UnixMillis};
+use bailiwick_proto::edge::Revocation;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::certificates::is_name_revoked;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::sim::connection::{ConnectionEnd, EndGuard, SharedConnection, fnv1a_hash};
 
@@ -33,6 +35,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct SimIdentity {
     identity: ProcessIdentity,
     ca_domain: DomainId,
+    certified_at: UnixMillis,
 }
 
 impl SimIdentity {
@@ -40,13 +43,19 @@ impl SimIdentity {
     #[must_use]
     pub fn with_own_ca(identity: ProcessIdentity) -> Self {
         let ca_domain = identity.domain.clone();
-        Self { identity, ca_domain }
+        Self::with_ca_of(identity, ca_domain)
     }
 
     /// Creates an identity that is signed by the CA of `ca_domain`. The identity may name another domain.
     #[must_use]
     pub fn with_ca_of(identity: ProcessIdentity, ca_domain: DomainId) -> Self {
-        Self { identity, ca_domain }
+        Self { identity, ca_domain, certified_at: UnixMillis(0) }
+    }
+
+    /// Sets the date of the certificate. Earlier revocations of its name don't end it.
+    #[must_use]
+    pub fn certified_at(self, certified_at: UnixMillis) -> Self {
+        Self { certified_at, ..self }
     }
 
     /// Checks that the process `verifier` accepts this identity. The rules are those of [`crate::tls::PeerVerifier`].
@@ -87,8 +96,21 @@ pub(crate) struct SimState {
 struct SimEndpoint {
     sim_identity: SimIdentity,
     incoming: mpsc::Sender<IncomingConnection>,
-    end_guards: Arc<Mutex<Vec<Weak<EndGuard>>>>,
+    peers: Arc<Mutex<EndpointPeers>>,
     closed: CancellationToken,
+}
+
+/// The connections of a process, and the peers that it refuses.
+#[derive(Default)]
+struct EndpointPeers {
+    ends: Vec<(Weak<EndGuard>, SimIdentity)>,
+    revocations: Vec<Revocation>,
+}
+
+impl EndpointPeers {
+    fn is_revoked(&self, peer: &SimIdentity) -> bool {
+        self.revocations.iter().any(|it| is_name_revoked(&peer.identity, peer.certified_at, it))
+    }
 }
 
 /// A simulated network. All clones share one network.
@@ -121,8 +143,8 @@ impl SimNetwork {
         accepted_peers: ExpectedPeer,
     ) -> io::Result<SimTransport> {
         let (sender, receiver) = mpsc::channel(ACCEPT_BACKLOG);
-        let (end_guards, closed) = (Arc::default(), CancellationToken::new());
-        let endpoint = SimEndpoint { sim_identity, incoming: sender, end_guards, closed };
+        let (peers, closed) = (Arc::default(), CancellationToken::new());
+        let endpoint = SimEndpoint { sim_identity, incoming: sender, peers, closed };
         let mut endpoints = self.0.lock_endpoints();
         if endpoints.contains_key(&addr) {
             return Err(io::ErrorKind::AddrInUse.into());
@@ -183,16 +205,24 @@ impl SimNetwork {
 }
 
 impl SimEndpoint {
-    fn take_live_guards(&self) -> Vec<Arc<EndGuard>> {
-        let mut guards = self.end_guards.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut *guards).iter().filter_map(Weak::upgrade).collect()
+    fn lock_peers(&self) -> MutexGuard<'_, EndpointPeers> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn track_end(&self, end: &Arc<ConnectionEnd>) {
-        let mut guards = self.end_guards.lock().unwrap_or_else(PoisonError::into_inner);
-        guards.retain(|guard| guard.strong_count() > 0);
-        guards.push(Arc::downgrade(end.guard()));
+    fn take_live_guards(&self) -> Vec<Arc<EndGuard>> {
+        let ends = std::mem::take(&mut self.lock_peers().ends);
+        ends.iter().filter_map(|(guard, _)| guard.upgrade()).collect()
     }
+
+    fn track_end(&self, end: &Arc<ConnectionEnd>, peer: &SimIdentity) {
+        let ends = &mut self.lock_peers().ends;
+        ends.retain(|(guard, _)| guard.strong_count() > 0);
+        ends.push((Arc::downgrade(end.guard()), peer.clone()));
+    }
+}
+
+fn revoked_certificate() -> Disconnect {
+    Disconnect::Refused("the certificate is revoked".to_owned())
 }
 
 impl SimState {
@@ -248,10 +278,15 @@ impl SimState {
         self.deliver_handshake(&me.name, &peer.name, &mut rng).await?;
         self.deliver_handshake(&peer.name, &me.name, &mut rng).await?;
         listener.sim_identity.check_accepted_by(me, &expected_peer)?;
+        if dialer.lock_peers().is_revoked(&listener.sim_identity)
+            || listener.lock_peers().is_revoked(&dialer.sim_identity)
+        {
+            return Err(revoked_certificate());
+        }
         let connection = SharedConnection::new(self.clone(), me.clone(), peer.clone(), number);
         let (near, far) = connection.into_ends();
-        dialer.track_end(&near);
-        listener.track_end(&far);
+        dialer.track_end(&near, &listener.sim_identity);
+        listener.track_end(&far, &dialer.sim_identity);
         let incoming = IncomingConnection {
             end: far,
             peer_identity: dialer.sim_identity.clone(),
@@ -320,6 +355,19 @@ impl Transport for SimTransport {
         })
     }
 
+    fn add_revocations(&self, revocations: &[Revocation]) {
+        let mut peers = self.endpoint.lock_peers();
+        let new = revocations.iter().filter(|told| !peers.revocations.contains(told));
+        let new = Vec::from_iter(new.cloned());
+        peers.revocations.extend(new);
+        let cut = peers.ends.iter().filter(|(_, peer)| peers.is_revoked(peer));
+        let cut = Vec::from_iter(cut.filter_map(|(guard, _)| guard.upgrade()));
+        drop(peers);
+        for guard in cut {
+            guard.disconnect(revoked_certificate());
+        }
+    }
+
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.addr)
     }
@@ -336,7 +384,7 @@ impl SimTransport {
         let mut endpoints = self.network.lock_endpoints();
         let here = endpoints.get(&self.addr);
         // After a crash, another process may have the address.
-        if here.is_some_and(|here| Arc::ptr_eq(&here.end_guards, &self.endpoint.end_guards)) {
+        if here.is_some_and(|here| Arc::ptr_eq(&here.peers, &self.endpoint.peers)) {
             endpoints.remove(&self.addr);
         }
         drop(endpoints);

@@ -35,6 +35,7 @@ suite! {
     a_stream_that_is_cut_never_ends_in_order,
     bulk_takes_a_connection_of_its_own,
     a_peer_that_comes_back_is_reached_again,
+    a_waiting_caller_reaches_a_peer_that_returns_and_dials,
     a_partition_breaks_links_and_healing_mends_them,
     an_absent_peer_is_refused_at_once_while_it_is_too_early,
     a_node_never_routes_to_itself,

@@ -39,7 +39,8 @@ pub async fn a_call_is_answered_and_counted(world: impl World) {
     let link = eu.link(&us).await;
     assert_eq!(link.peer().identity(), us.mesh.local_identity());
     assert_eq!(echo(&link, "hello").await.unwrap(), "hello");
-    assert!(eu.mesh.is_connected(&name("us-1")));
+    assert!(eu.mesh.is_connected(&name("us-1")) && eu.mesh.has_link(&name("us-1")));
+    assert!(us.mesh.is_connected(&name("eu-1")) && !us.mesh.has_link(&name("eu-1")));
     assert!(eu.mesh.last_heard(&name("us-1")).is_some());
     assert!(us.mesh.last_heard(&name("eu-1")).is_some());
     assert_eq!((eu.metric("net_calls_total"), us.metric("net_calls_total")), (1, 1));
@@ -173,6 +174,26 @@ pub async fn a_peer_that_comes_back_is_reached_again(world: impl World) {
     let link = a.link_at_last("eu-2").await;
     assert_eq!(echo(&link, "again").await.unwrap(), "again");
     assert_eq!(b.echo.seen(), 1);
+}
+
+pub async fn a_waiting_caller_reaches_a_peer_that_returns_and_dials(world: impl World) {
+    let (a, own) = (join(&world, "eu", "eu-1").await, identity("eu", "eu-2"));
+    let (transport, addr) = world.transport(&own, "eu", None).await;
+    transport.close(Duration::ZERO).await;
+    drop(transport);
+    a.mesh.peer_directory().set_node(&own.node_id(), addr);
+    let returns = async {
+        let (transport, addr) = world.transport(&own, "eu", Some(addr)).await;
+        let b = on(transport, addr, own.clone(), config());
+        b.link(&a).await;
+        b
+    };
+    let peer = own.node_id();
+    let (link, _b) = tokio::join!(biased; a.mesh.get_or_dial(&peer), async {
+        tokio::task::yield_now().await;
+        returns.await
+    });
+    assert_eq!(echo(&link.unwrap(), "again").await.unwrap(), "again");
 }
 
 pub async fn a_partition_breaks_links_and_healing_mends_them(world: impl World) {

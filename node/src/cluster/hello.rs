@@ -89,7 +89,7 @@ pub async fn run_hello_loop(
         let hellos = peers.iter().map(|peer| async {
             let age_ms = statuses.read_hello(peer, |_, at| clock().0.saturating_sub(at.0));
             let is_recent = age_ms.is_some_and(|age_ms| (0..RECENT_HELLO_MS).contains(&age_ms));
-            is_recent && mesh.is_connected(peer)
+            is_recent && mesh.has_link(peer)
                 || exchange_hello(&mesh, peer, &own, &statuses, &clock).await
         });
         let all = join_staggered(span, hellos.collect()).await.into_iter().all(|answered| answered);

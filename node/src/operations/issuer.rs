@@ -15,6 +15,7 @@ use bailiwick_proto::edge::Credentials;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::NamedKey;
 use bailiwick_proto::store::machine_change::Change;
+use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::operator::to_failure;
 use super::{LocalMachine, OperatorService};
@@ -114,12 +115,16 @@ impl OperatorService {
 
     /// Brings revocations and the issuer from the ledger to this node's certificates. Runs until it is cancelled.
     pub(crate) async fn follow_ledger(self: Arc<Self>) {
-        let Ok(certificates) = self.require_certificates() else { return };
         let mut applied = self.statements.client.group.reader().watch_applied_index();
         loop {
             let view = self.cluster.control.view();
-            certificates.verifier.add_revocations(view.ledger.revocations());
-            certificates.set_issuer(view.issuer_of(self.cluster.context.domain()));
+            // The port for routers has the same verifier.
+            if !is_planted(Mutant::TrustRevoked) {
+                self.cluster.mesh.add_revocations(view.ledger.revocations());
+            }
+            if let Ok(certificates) = self.require_certificates() {
+                certificates.set_issuer(view.issuer_of(self.cluster.context.domain()));
+            }
             if applied.changed().await.is_err() {
                 return;
             }

@@ -28,11 +28,15 @@ impl ClusterService {
             })
     }
 
-    /// Ends the warm-up, once every group has been confirmed.
+    /// Ends the warm-up, once every group has been confirmed, and its leader reaches this node.
     pub(crate) async fn warm_up(self: Arc<Self>) {
         for group in self.groups.iter() {
             while group.staleness().is_none() && group.read_barrier(BENEFIT_OF_DOUBT).await.is_err()
             {
+                sleep(POLL_INTERVAL).await;
+            }
+            // Without entries from the leader, the next write would leave this replica behind.
+            while !group.has_live_leader() {
                 sleep(POLL_INTERVAL).await;
             }
         }

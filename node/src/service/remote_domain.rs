@@ -130,7 +130,7 @@ impl RemoteDomainClient {
         let view = self.control.view();
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
         let mut nodes: Vec<NodeId> = nodes.map(|node| node.site.node_id()).collect();
-        nodes.sort_by_key(|name| !self.mesh.is_connected(name));
+        nodes.sort_by_key(|name| !self.mesh.has_link(name));
         nodes
     }
 }

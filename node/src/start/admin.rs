@@ -73,18 +73,12 @@ impl AdminServer {
 }
 
 /// Answers `/readyz` with the reason why the node did not start. Runs until it is cancelled.
-///
-/// The port for peers stays closed, so that they never count this node as alive.
-///
-/// # Errors
-/// If the admin port can't be opened.
-pub async fn explain_start_failure(address: SocketAddr, error: &StartError) -> std::io::Result<()> {
-    let report =
-        ReadinessReport { ready: false, pending: vec![error.describe()], warnings: vec![] };
+pub(super) async fn serve_failure(address: SocketAddr, reason: String) -> Result<(), StartError> {
+    let report = ReadinessReport { ready: false, pending: vec![reason], warnings: vec![] };
     let app = Router::new()
         .route("/livez", get(|| async { "ok" }))
         .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, Json(report)) }));
-    axum::serve(TcpListener::bind(address).await?, app).await
+    Ok(axum::serve(super::bind_listener(address).await?, app).await?)
 }
 
 async fn get_readiness(

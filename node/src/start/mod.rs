@@ -7,6 +7,7 @@ mod admin;
 mod assemble;
 mod edge;
 mod error;
+mod failure;
 mod greeting;
 mod groups;
 mod pack_files;
@@ -28,9 +29,9 @@ use bailiwick_net::{
 use futures::future::join_all;
 use tokio::net::TcpListener;
 
-pub use admin::explain_start_failure;
 pub use assemble::NodeComponents;
 pub use error::StartError;
+pub use failure::explain_start_failure;
 pub use groups::AdvertisedAddresses;
 
 use crate::cluster::RaftGroups;

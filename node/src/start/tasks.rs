@@ -123,9 +123,9 @@ impl NodeCore {
         tasks.spawn_cancellable("warm-up", Arc::clone(&services.cluster).warm_up());
         tasks.spawn_cancellable("problems", Arc::clone(&services.cluster).log_problems());
         tasks.spawn_cancellable("epochs", agree_on_epoch(Arc::clone(&services.cluster)));
+        tasks.spawn_cancellable("revocations", Arc::clone(&services.operator).follow_ledger());
         let Some(certificates) = parts.machine.certificates.clone() else { return };
         tasks.spawn_cancellable("certificates", certificates.maintain());
-        tasks.spawn_cancellable("revocations", Arc::clone(&services.operator).follow_ledger());
         tasks.spawn_cancellable("issuer", Arc::clone(&services.operator).maintain_issuer());
         tasks.spawn_cancellable("key files", follow_key_files(machine()));
         tasks.spawn_cancellable("names", machine().check_names(Arc::clone(&parts.control)));

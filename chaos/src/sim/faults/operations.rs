@@ -1,10 +1,10 @@
-//! The orders of operators: drain a node, replace one that burned, recover a quorum, add a key epoch.
+//! The orders of operators: drain a node, replace one that burned, recover a quorum, add a key epoch, revoke.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::{NodeName, UnixMillis};
 use bailiwick_net::secret;
 use bailiwick_node::cluster::plan_recovery;
 use bailiwick_node::crypto::{KeyRing as _, SecretKey};
@@ -159,6 +159,34 @@ impl FaultInjector {
                 .await?;
         }
         self.replace(cluster, &survivor, &[&one, &other]).await
+    }
+
+    /// Revokes a leader's certificate. All nodes must drop it, and take it back with a newer one.
+    pub(super) async fn revoke_node(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
+        let [(name, node), (_, other), _] = self.line_up(cluster).await?;
+        let id = node.components().context.identity.node_id();
+        drop(node);
+        let count_links = |cluster: &SimCluster| {
+            let running = cluster.nodes.values().filter_map(|peer| peer.core());
+            running.filter(|peer| peer.components().mesh.is_connected(&id)).count()
+        };
+        give_order(&other, Action::RevokeName(name.to_string())).await?;
+        let is_cut = comes_true(|| count_links(cluster) == 0).await;
+        self.wait_duration().await;
+        self.demand(
+            is_cut && count_links(cluster) == 0,
+            format!("{name} is revoked, and has peers"),
+        );
+
+        let view = other.components().control.view();
+        let revoked_at_ms = view.ledger.revocations().iter().map(|revoked| revoked.at_ms).max();
+        if let Some(node) = cluster.nodes.get_mut(&name) {
+            node.set_certified_at(UnixMillis(revoked_at_ms.unwrap_or_default() + 1));
+        }
+        self.restart(cluster, name.clone()).await?;
+        let is_back = comes_true(|| count_links(cluster) == cluster.nodes.len() - 1).await;
+        self.demand(is_back, format!("{name} has a new certificate, and is refused"));
+        Ok(())
     }
 
     /// Gives the leader a new epoch key, and the others only later.
