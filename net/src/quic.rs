@@ -133,8 +133,12 @@ fn transport_config(config: &QuicConfig) -> Result<quinn::TransportConfig, QuicE
         .map_err(|error| QuicError::Config(error.to_string()))?;
     let mut mtu = quinn::MtuDiscoveryConfig::default();
     mtu.upper_bound(DATAGRAM_BYTES_MAX);
+    // A delayed acknowledgment would wake both idle peers once more.
+    let mut acks = quinn::AckFrequencyConfig::default();
+    acks.ack_eliciting_threshold(0_u32.into());
     let mut transport = quinn::TransportConfig::default();
     transport
+        .ack_frequency_config(Some(acks))
         .max_idle_timeout(Some(idle))
         .mtu_discovery_config(Some(mtu))
         .keep_alive_interval(Some(config.idle_timeout / 2))
