@@ -18,6 +18,7 @@ pub mod grpc;
 pub mod handler;
 pub mod identity;
 pub mod link;
+mod log_throttle;
 pub mod mesh;
 pub mod metrics;
 pub mod peer;

@@ -22,6 +22,7 @@ use crate::error::ConnectError;
 use crate::handler::RpcHandler;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::link::{AnyLink, PeerDialer};
+use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::metrics::{GaugeGuard, NetMetrics, add_to_counter};
 use crate::peer::VerifiedPeer;
 use crate::peer_directory::{PeerDirectory, PeerEntry};
@@ -100,6 +101,7 @@ struct MeshInner {
     call_permits: Arc<Semaphore>,
     draining: CancellationToken,
     incoming_connections: AtomicU64,
+    failure_log: LogThrottle,
 }
 
 /// The links of this process. All clones share one mesh.
@@ -126,6 +128,7 @@ impl Mesh {
             call_permits: Arc::new(Semaphore::new(config.calls_max)),
             draining: CancellationToken::new(),
             incoming_connections: AtomicU64::new(0),
+            failure_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             config,
         }))
     }
@@ -427,7 +430,9 @@ impl MeshInner {
                     Ok(connection) => this.run_link(connection, dispatcher).await,
                     Err(disconnect) => {
                         add_to_counter(&this.metrics.handshake_failures, 1);
-                        tracing::warn!(%disconnect, "a handshake failed");
+                        if let Some(failures) = this.failure_log.count_event() {
+                            tracing::warn!(%disconnect, failures, "a handshake failed");
+                        }
                     }
                 }
             });

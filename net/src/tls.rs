@@ -22,6 +22,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use self::rustls_verifier::RustlsVerifier;
 use crate::certificates::{CertificateDetails, ConnectionGuard, OpenConnections, is_chain_ended};
 use crate::identity::{ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity};
+use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::secret::FileError;
 use crate::{SharedTrust, TlsCredentials, TrustBundle};
 
@@ -107,6 +108,7 @@ pub struct PeerVerifier {
     domains: RwLock<BTreeMap<DomainId, DomainRoots>>,
     revocations: RwLock<Vec<Revocation>>,
     connections: OpenConnections,
+    refusal_log: LogThrottle,
     provider: Arc<CryptoProvider>,
 }
 
@@ -134,6 +136,7 @@ impl PeerVerifier {
             domains: RwLock::default(),
             revocations: RwLock::default(),
             connections: OpenConnections::default(),
+            refusal_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             provider: Arc::new(rustls::crypto::ring::default_provider()),
         };
         verifier.replace_bundle(bundle.clone()).map(|()| Arc::new(verifier))

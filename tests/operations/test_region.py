@@ -177,8 +177,7 @@ class Region(unittest.TestCase):
         eventually(lambda: "waiting for the cluster" in self.net.processes["x"].log.read_text())
         self.assertFalse((self.folder / "x/etc/keys").exists())
         self.net.burn("x")
-        # One request may have been at the revoked node.
-        load.finish(failures_allowed=1)
+        load.finish()
         for host in ["edge2", "e"]:
             self.net.burn(host)
         self.wait_until_well(3)

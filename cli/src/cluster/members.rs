@@ -10,7 +10,7 @@ use super::session::{ClusterSurvey, POLL_INTERVAL, STATEMENT_TIME_MAX};
 use super::{OperationError, OperatorSession, print_line};
 
 /// Routers hear of a drained node with their next lease, and then finish what they have sent to it.
-const ROUTER_DELAY: std::time::Duration = std::time::Duration::from_millis(2200);
+pub(super) const ROUTER_DELAY: std::time::Duration = std::time::Duration::from_millis(2200);
 
 impl OperatorSession {
     fn find_member<'a>(

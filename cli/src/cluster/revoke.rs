@@ -10,6 +10,7 @@ use bailiwick_proto::edge::operation::Action;
 
 use super::args::RevokeArgs;
 use super::invitation::{founding_issuer_hash, line_to_invitation};
+use super::members::ROUTER_DELAY;
 use super::{OperationError, OperatorSession, print_line};
 
 impl OperatorSession {
@@ -67,7 +68,19 @@ impl OperatorSession {
             ..Revocation::default()
         }]);
         let survey = self.fetch_report().await?;
+        // A node that is cut off would buffer the events that routers still send, and could never deliver them.
+        // Nothing here waits for the node itself, and a refused drain does not hold the revocation up.
+        let is_working = survey
+            .statuses_in(self.domain())
+            .any(|node| node.node == name.as_str() && node.reachable && !node.draining);
+        let is_drained = is_working && self.state(Action::Drain(name.to_string())).await.is_ok();
+        if is_drained {
+            tokio::time::sleep(ROUTER_DELAY).await;
+        }
         self.end_name(name).await?;
+        if is_drained {
+            self.state(Action::Resume(name.to_string())).await?;
+        }
         print_line(format_args!("The certificates that {name} has so far are revoked."));
         if self.find_node(&survey, name).is_ok() {
             print_line(format_args!(

@@ -7,10 +7,12 @@
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lru::LruCache;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::log_throttle::LogThrottle;
 
 /// The number of known addresses. The ones that were used longest ago are forgotten first.
 const KNOWN_ADDRESSES_MAX: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
@@ -31,29 +33,24 @@ pub(crate) enum HandshakeAnswer {
 pub(crate) struct HandshakePlaces {
     max: usize,
     free: Arc<Semaphore>,
-    strangers: Mutex<StrangerLog>,
-}
-
-struct StrangerLog {
-    known: LruCache<IpAddr, ()>,
-    refused: u64,
-    warned_at: Option<Instant>,
+    known: Mutex<LruCache<IpAddr, ()>>,
+    refusal_log: LogThrottle,
 }
 
 impl HandshakePlaces {
     pub(crate) fn new(max: usize) -> Self {
-        let known = LruCache::new(KNOWN_ADDRESSES_MAX);
-        let strangers = Mutex::new(StrangerLog { known, refused: 0, warned_at: None });
-        Self { max, free: Arc::new(Semaphore::new(max)), strangers }
+        let known = Mutex::new(LruCache::new(KNOWN_ADDRESSES_MAX));
+        let refusal_log = LogThrottle::new(WARNING_INTERVAL);
+        Self { max, free: Arc::new(Semaphore::new(max)), known, refusal_log }
     }
 
-    fn lock_strangers(&self) -> MutexGuard<'_, StrangerLog> {
-        self.strangers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_known(&self) -> MutexGuard<'_, LruCache<IpAddr, ()>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes an address known. It belongs to a peer that this process dials, or that has proved its identity.
     pub(crate) fn add_known_address(&self, address: IpAddr) {
-        self.lock_strangers().known.put(address.to_canonical(), ());
+        self.lock_known().put(address.to_canonical(), ());
     }
 
     /// Decides about a peer that wants to begin a handshake.
@@ -63,25 +60,15 @@ impl HandshakePlaces {
         if !is_proven && self.max.saturating_sub(free) >= quarter {
             return HandshakeAnswer::ProveAddress;
         }
-        let mut strangers = self.lock_strangers();
-        let is_known = strangers.known.get(&address.to_canonical()).is_some();
+        let is_known = self.lock_known().get(&address.to_canonical()).is_some();
         if free <= quarter && !is_known {
-            strangers.record_refusal();
+            if let Some(refused) = self.refusal_log.count_event() {
+                tracing::warn!(refused, "too many handshakes: unknown peers are refused");
+            }
             return HandshakeAnswer::Refuse;
         }
         let place = Arc::clone(&self.free).try_acquire_owned();
         place.map_or(HandshakeAnswer::Refuse, HandshakeAnswer::Begin)
-    }
-}
-
-impl StrangerLog {
-    fn record_refusal(&mut self) {
-        self.refused = self.refused.saturating_add(1);
-        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            let refused = std::mem::take(&mut self.refused);
-            self.warned_at = Some(Instant::now());
-            tracing::warn!(refused, "too many handshakes: unknown peers are refused");
-        }
     }
 }
 

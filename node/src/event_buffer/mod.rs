@@ -66,6 +66,13 @@ pub struct FlushReport {
     pub waiting: usize,
 }
 
+impl FlushReport {
+    /// Returns whether all batches still wait.
+    pub(crate) fn is_unchanged(self) -> bool {
+        self == Self { waiting: self.waiting, ..Self::default() }
+    }
+}
+
 /// The buffered events of this node, on disk.
 #[derive(Debug)]
 pub struct EventBuffer {

@@ -88,6 +88,7 @@ impl EventService {
             Box::pin(async { self.deliver_batch(batch).await.unwrap_or(DeliveryOutcome::Deferred) })
         });
         match flushed.await {
+            Ok(flushed) if flushed.is_unchanged() => {}
             Ok(flushed) => tracing::info!(?flushed, "delivered buffered events"),
             Err(error) => tracing::warn!(%error, "buffered events were not delivered yet"),
         }
