@@ -48,6 +48,6 @@ mutants! {
     a_law_that_is_acknowledged_too_early: "settle-early",
     a_drained_node_that_leads: "lead-while-drained",
     a_removed_node_that_votes: "keep-removed",
-    a_revoked_certificate_that_counts: "trust-revoked",
     an_epoch_that_one_node_alone_has: "epoch-early",
+    a_revoked_certificate_that_counts: "trust-revoked",
 }

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -47,8 +48,9 @@ class Region(unittest.TestCase):
     def wait_until_well(self, count):
         def look():
             text = self.operate("status")
-            voters = text.count("; voters 3")
-            assert f"is well: {count} of {count}" in text and (count < 3 or voters >= 4), text
+            wide = "5" if count >= 5 else "3"
+            voters = re.findall(r"(?:catalog-0|control|users-eu-.) .*; voters (.)", text)
+            assert f"is well: {count} of {count}" in text and voters == [wide, wide, "3", "3"], text
             return text
 
         return eventually(look)

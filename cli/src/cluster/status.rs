@@ -129,7 +129,9 @@ impl OperatorSession {
     async fn add_start_failures(&self, survey: &mut ClusterSurvey) {
         let known = Vec::from_iter(self.own_nodes(survey).cloned());
         let own = survey.status.domains.iter_mut().filter(|own| own.domain == self.domain());
-        let silent = own.flat_map(|own| &mut own.nodes).filter(|node| !node.reachable);
+        let silent = own
+            .flat_map(|own| &mut own.nodes)
+            .filter(|node| !node.ready && node.key_epoch.is_none());
         let asked = silent.map(|node| async {
             let known = known.iter().find(|known| known.name == node.node)?;
             node.pending =

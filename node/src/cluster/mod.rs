@@ -12,6 +12,7 @@ mod network;
 mod pulse;
 mod reads;
 mod recovery;
+mod retry_pause;
 mod seeds;
 mod wire;
 

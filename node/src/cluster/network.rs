@@ -23,14 +23,16 @@ use futures::Stream;
 use futures::stream::{self, StreamExt as _};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::VoteOf};
 use prost::Message as _;
+use tokio::time::Instant;
 
+use super::retry_pause::RetryPause;
 use super::wire::{self, GroupFrame};
 use crate::authority::MessageGate;
 
@@ -74,6 +76,8 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
             signer,
             target_id: to,
             peer: node.node_id(),
+            stream_opened_at: None,
+            retry_pause: RetryPause::default(),
         }
     }
 }
@@ -88,6 +92,8 @@ pub struct PeerNetworkClient {
     /// The member that this client was made for. Another member may have taken its place under the same name.
     target_id: RaftId,
     peer: NodeId,
+    stream_opened_at: Option<Instant>,
+    retry_pause: RetryPause,
 }
 
 /// Wraps any failure of the network as `Unreachable`, so that openraft backs off and tries again.
@@ -256,8 +262,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
+            self.retry_pause.count_from(self.stream_opened_at);
             // The stream opens only after the first request: see the module's header.
             let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
+            self.stream_opened_at = Some(Instant::now());
             let opened =
                 wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
             let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
@@ -295,12 +303,17 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
             sent = self.send_snapshot(&vote, &snapshot) => {
+                self.retry_pause.count_from(Some(Instant::now()));
                 let answer = sent.map_err(|error| unreachable_error(&error))?;
                 self.check_term(&answer.vote)?;
                 Ok(answer)
             }
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(self.retry_pause.to_backoff())
     }
 
     async fn transfer_leader(
