@@ -17,9 +17,9 @@ from machines import OPERATOR_ADDRESS, MockServices, Network, shell
 EDGE = "http://edge:8080"
 
 
-def write_layout_version(meta, version):
-    """Makes a data directory one of another release. Of two values of a field, the last counts."""
-    magic, body = meta.read_bytes()[:8], meta.read_bytes()[12:] + bytes([1 << 3, version])
+def change_meta(meta, field):
+    """Appends a field to the file that says whose a data directory is. The last value counts."""
+    magic, body = meta.read_bytes()[:8], meta.read_bytes()[12:] + field
     meta.write_bytes(magic + zlib.crc32(body).to_bytes(4, "little") + body)
 
 
@@ -143,6 +143,7 @@ class Region(unittest.TestCase):
         self.net.burn("a")
         eventually(lambda: "cluster replace eu-west-1" in self.operate("status", fails=True))
         eventually(lambda: "router_nodes_up 2" in call("http://edge:9080/metrics")[1])
+        self.assert_told("b", "eu-west-2", "resolves to no address")
         load = self.load("bob")
         self.lines["d"] = self.operate("replace", "eu-west-1").strip()
         self.net.join("d", self.lines["d"])
@@ -288,7 +289,9 @@ class Region(unittest.TestCase):
         other.mkdir()
         shutil.copy(self.folder / "g/data/meta", other)
         refuses("name this node's own folder", BAILIWICK_NODE_DATA_DIR=str(other))
-        write_layout_version(other / "meta", 99)
+        change_meta(other / "meta", b"\x12\x04mall")
+        refuses("belongs to cluster mall", BAILIWICK_NODE_DATA_DIR=str(other))
+        change_meta(other / "meta", b"\x08\x63")
         refuses("install the newer release again", BAILIWICK_NODE_DATA_DIR=str(other))
         shell(f"mount --bind {data} {data}; mount -o remount,ro,bind {data}")
         self.addCleanup(shell, f"umount --lazy {data}")

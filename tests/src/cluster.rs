@@ -119,7 +119,9 @@ impl Cluster {
         let mut command = Command::new("sh");
         command.args(["-c", KEEPER_SCRIPT, "keeper"]).arg(&dir).arg(binary).args(["dev", "--dir"]);
         command.arg(&state).args(["--base-port", "0", "--data", "none"]);
-        command.envs(settings.iter().copied());
+        // As in production, each process has a worker for every core.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        command.env("TOKIO_WORKER_THREADS", cores.to_string()).envs(settings.iter().copied());
         if mode == ClusterMode::ManyProcesses {
             command.args(["--processes", "--no-restart"]);
         }

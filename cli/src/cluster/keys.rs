@@ -6,7 +6,7 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{Credentials, EpochKey};
 
-use super::session::ClusterSurvey;
+use super::survey::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
 const ISSUER_LIFETIME: Duration = Duration::from_secs(8 * 7 * 24 * 60 * 60);

@@ -6,7 +6,8 @@ use bailiwick_proto::v1;
 use tokio::time::{Instant, sleep};
 
 use super::args::{InviteArgs, InvitedRole};
-use super::session::{ClusterSurvey, POLL_INTERVAL, STATEMENT_TIME_MAX};
+use super::session::{POLL_INTERVAL, STATEMENT_TIME_MAX};
+use super::survey::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
 /// Routers hear of a drained node with their next lease, and then finish what they have sent to it.

@@ -16,6 +16,7 @@ mod revoke;
 mod roster;
 mod session;
 mod status;
+mod survey;
 
 use std::io::Write as _;
 

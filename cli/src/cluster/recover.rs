@@ -7,7 +7,7 @@ use bailiwick_node::cluster::{GroupRecovery, plan_recovery};
 use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;
 
-use super::session::ClusterSurvey;
+use super::survey::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
 fn describe_loss(recovery: &GroupRecovery) -> String {

@@ -11,10 +11,9 @@ use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::operations_client::OperationsClient;
-use bailiwick_proto::edge::{ClusterReport, KnownNode, Operation, ReportRequest};
+use bailiwick_proto::edge::{KnownNode, Operation, ReportRequest};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::v1;
-use futures::future::select_ok;
+use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
@@ -22,6 +21,7 @@ use super::OperationError;
 use super::args::AccessArgs;
 use super::folder::OperatorFolder;
 use super::roster::RosterNode;
+use super::survey::{ClusterSurvey, choose_survey};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The wait for a node that its peers don't reach. Mostly it is gone.
@@ -40,25 +40,6 @@ pub(super) struct OperatorSession {
     pub(super) verifier: Arc<PeerVerifier>,
     channels: ChannelFactory,
     first_contact: Option<HostAddress>,
-}
-
-/// The answer of one node about the whole cluster.
-pub(super) struct ClusterSurvey {
-    /// The node that has answered.
-    pub(super) source: HostAddress,
-    pub(super) status: v1::ClusterStatus,
-    pub(super) report: ClusterReport,
-}
-
-impl ClusterSurvey {
-    /// Returns what the nodes of a domain say of themselves.
-    pub(super) fn statuses_in(&self, domain: &str) -> impl Iterator<Item = &v1::NodeStatus> {
-        self.status
-            .domains
-            .iter()
-            .filter(move |own| own.domain == domain)
-            .flat_map(|own| &own.nodes)
-    }
 }
 
 fn with_timeout<T>(message: T) -> tonic::Request<T> {
@@ -148,7 +129,7 @@ impl OperatorSession {
         }
     }
 
-    /// Asks all known nodes. The first answer of one that is ready counts, or else the one that knows most.
+    /// Asks all known nodes. The answer of one that is ready counts, and of those the one that reaches most others.
     pub(super) async fn fetch_report(&self) -> Result<ClusterSurvey, OperationError> {
         let contacts = self.list_contacts()?;
         if contacts.is_empty() {
@@ -156,29 +137,12 @@ impl OperatorSession {
                 "no node is known: name one with --node HOST:7100",
             ));
         }
-        let others = std::sync::Mutex::new(Vec::new());
-        let asked = contacts.into_iter().map(|address| {
-            Box::pin(async {
-                let survey = self.ask(address).await?;
-                if survey.report.is_ready {
-                    return Ok(survey);
-                }
-                others.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(survey);
-                Err(OperationError::refused(""))
-            })
-        });
-        let ready = select_ok(asked).await.map(|(survey, _)| survey);
-        let others = others.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let survey = ready.or_else(|last| {
-            let reached = |survey: &ClusterSurvey| {
-                survey.statuses_in(self.domain()).filter(|node| node.reachable).count()
-            };
-            others.into_iter().max_by_key(reached).ok_or_else(|| {
-                OperationError::refused(format!(
-                    "no node of {} answers ({last}): check that one runs, or name it with --node",
-                    self.domain()
-                ))
-            })
+        let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
+        let survey = choose_survey(asked).await.map_err(|last| {
+            OperationError::refused(format!(
+                "no node of {} answers ({last}): check that one runs, or name it with --node",
+                self.domain()
+            ))
         })?;
         self.remember(&survey);
         Ok(survey)

@@ -3,7 +3,7 @@
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
 
-use super::session::ClusterSurvey;
+use super::survey::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;

@@ -23,7 +23,7 @@ pub(super) const USERS_GROUPS: u16 = 2;
 pub(super) const STATE_CACHE_BYTES: u64 = 8 << 20;
 
 /// The domains, each with the location of its router and the regions of its nodes.
-const DOMAINS: [(&str, &str, [&str; 3]); 3] = [
+pub(super) const DOMAINS: [(&str, &str, [&str; 3]); 3] = [
     ("eu", "EU-DE", ["eu-west", "eu-north", "eu-west"]),
     ("us", "US-CA", ["us-east", "us-west", "us-east"]),
     ("in", "IN", ["in-south", "in-south", "in-south"]),

@@ -8,6 +8,7 @@ use bailiwick_core::ids::NodeId;
 use bailiwick_net::TaskSupervisor;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::types::GroupMember;
+use futures::FutureExt as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 use tokio::time::{MissedTickBehavior, interval};
@@ -185,6 +186,8 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
             };
             if fresh && *name != parts.context.identity.node_id() {
                 parts.mesh.peer_directory().set_node(name, record.peer_address.clone());
+                // Until the next hello, a new peer would count as unreachable. The dial goes on by itself.
+                let _ = parts.mesh.get_or_dial(name).now_or_never();
             }
         }
         known = view.nodes.clone();

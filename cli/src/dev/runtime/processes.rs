@@ -11,8 +11,9 @@ use tokio::time::sleep;
 
 use crate::dev::error::DevError;
 use crate::dev::netns::Netns;
-use crate::dev::plan::ClusterPlan;
+use crate::dev::plan::{ClusterPlan, DOMAINS};
 
+const WORKERS_ENV_VAR: &str = "TOKIO_WORKER_THREADS";
 /// The pause before a process that ended by itself is started again.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 
@@ -62,6 +63,14 @@ fn start_processes(
     Ok(ChildProcesses { tasks })
 }
 
+/// Gives each process the cores of one domain. With a worker for every core, idle workers mostly wake each other.
+fn choose_worker_count() -> String {
+    std::env::var(WORKERS_ENV_VAR).unwrap_or_else(|_| {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        cores.div_ceil(DOMAINS.len()).to_string()
+    })
+}
+
 /// Starts a process that stops when its standard input closes, and is killed if its handle is dropped. So it can't
 /// outlive this program.
 fn spawn_process(binary: &Path, job: &ProcessSpec) -> Result<Child, DevError> {
@@ -74,6 +83,7 @@ fn spawn_process(binary: &Path, job: &ProcessSpec) -> Result<Child, DevError> {
         .arg("--config")
         .arg(&job.config)
         .arg("--with-parent")
+        .env(WORKERS_ENV_VAR, choose_worker_count())
         .stdin(Stdio::piped())
         .stdout(out)
         .stderr(err)

@@ -1,0 +1,99 @@
+//! The answers of nodes about the whole cluster, and the choice among them.
+
+use std::time::Duration;
+
+use bailiwick_proto::address::HostAddress;
+use bailiwick_proto::edge::ClusterReport;
+use bailiwick_proto::v1;
+use futures::{Stream, StreamExt as _};
+use tokio::time::{Instant, timeout_at};
+
+/// The wait for a fuller answer, once a ready node has given one with gaps.
+const SECOND_OPINION_WAIT: Duration = Duration::from_secs(1);
+
+/// The answer of one node about the whole cluster.
+pub(super) struct ClusterSurvey {
+    /// The node that has answered.
+    pub(super) source: HostAddress,
+    pub(super) status: v1::ClusterStatus,
+    pub(super) report: ClusterReport,
+}
+
+impl ClusterSurvey {
+    /// Returns what the nodes of a domain say of themselves.
+    pub(super) fn statuses_in(&self, domain: &str) -> impl Iterator<Item = &v1::NodeStatus> {
+        self.status
+            .domains
+            .iter()
+            .filter(move |own| own.domain == domain)
+            .flat_map(|own| &own.nodes)
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = &v1::NodeStatus> {
+        self.status.domains.iter().flat_map(|domain| &domain.nodes)
+    }
+
+    fn rank(&self) -> (bool, usize) {
+        (self.report.is_ready, self.statuses().filter(|node| node.reachable).count())
+    }
+}
+
+/// Returns the fullest answer, or the last error if there is no answer.
+///
+/// The first answer is often the poorest: a node that has not met a peer yet does not wait for it.
+pub(super) async fn choose_survey<E: ToString>(
+    mut answers: impl Stream<Item = Result<ClusterSurvey, E>> + Unpin,
+) -> Result<ClusterSurvey, String> {
+    let (mut best, mut deadline) = (Err(String::new()), None);
+    loop {
+        let answer = match deadline {
+            Some(deadline) => timeout_at(deadline, answers.next()).await.ok().flatten(),
+            None => answers.next().await,
+        };
+        best = match (answer, best) {
+            (None, best) => return best,
+            (Some(Err(error)), best) => best.map_err(|_| error.to_string()),
+            (Some(Ok(new)), Ok(known)) if ClusterSurvey::rank(&known) >= new.rank() => Ok(known),
+            (Some(Ok(new)), _) => Ok(new),
+        };
+        if let Some(ready) = best.as_ref().ok().filter(|survey| survey.report.is_ready) {
+            if ready.statuses().all(|node| node.reachable) {
+                return best;
+            }
+            deadline.get_or_insert_with(|| Instant::now() + SECOND_OPINION_WAIT);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+
+    use super::*;
+
+    fn survey(source: &str, is_ready: bool, reached: [bool; 3]) -> ClusterSurvey {
+        let nodes = reached.map(|reachable| v1::NodeStatus { reachable, ..Default::default() });
+        let domain = v1::DomainStatus { nodes: nodes.into(), ..Default::default() };
+        ClusterSurvey {
+            source: source.parse().unwrap(),
+            status: v1::ClusterStatus { domains: vec![domain], ..Default::default() },
+            report: ClusterReport { is_ready, ..Default::default() },
+        }
+    }
+
+    /// A last node never answers.
+    async fn choose(answers: Vec<ClusterSurvey>) -> (String, Duration) {
+        let answers = stream::iter(answers).map(Ok::<_, String>).chain(stream::pending());
+        let began = Instant::now();
+        (choose_survey(answers).await.unwrap().source.to_string(), began.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_has_not_met_a_peer_does_not_make_it_look_dead() {
+        let (gap, all) = ([true, true, false], [true; 3]);
+        let answers = vec![survey("a:1", true, gap), survey("b:1", true, all)];
+        assert_eq!(choose(answers).await, ("b:1".into(), Duration::ZERO));
+        let answers = vec![survey("a:1", false, all), survey("b:1", true, gap)];
+        assert_eq!(choose(answers).await, ("b:1".into(), SECOND_OPINION_WAIT));
+    }
+}
