@@ -13,8 +13,12 @@ const EVENTS: &str = "user,item,country\nzoe,a,Germany\nbob,a,US\nann,b,DE\nraj,
 
 /// Imports [`EVENTS`], and returns the lines of the output.
 async fn import_events(flags: String) -> Result<Vec<Value>, String> {
+    import_table(EVENTS, &flags).await
+}
+
+async fn import_table(table: &str, flags: &str) -> Result<Vec<Value>, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, EVENTS).unwrap();
+    std::fs::write(&file, table).unwrap();
     let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_bailiwick"));
     command.args(["import", "events", "--json"]).arg(file.path()).args(flags.split(' '));
     let output = command.output().await.unwrap();
@@ -88,6 +92,21 @@ async fn a_stopped_import_names_the_line_to_go_on_from() {
     assert!(error.contains("get a new token") && error.ends_with("--from-line 4"), "{error}");
     import_events(flags).await.unwrap();
     assert_eq!(*calls.lock().unwrap(), ["eu: ann", "eu: ann"]);
+}
+
+#[tokio::test]
+async fn a_large_file_goes_person_by_person_and_goes_on_from_a_part() {
+    let (address, calls) = start_routers(StatusCode::UNAUTHORIZED).await;
+    // Rows without a token fill more than a batch. They stand between the two rows of joe, whose part is the first.
+    let filler = "raj,a,IN\n".repeat(350_000);
+    let table = format!("user,item,country\njoe,a,US\nzoe,a,DE\n{filler}joe,b,US\n");
+    let flags = format!("--router {address}/us --token eu --token us");
+    let error = import_table(&table, &flags).await.unwrap_err();
+    assert!(error.ends_with("--from-part 2"), "{error}");
+    import_table(&table, &format!("{flags} --from-part 2")).await.unwrap();
+    assert_eq!(*calls.lock().unwrap(), ["eu: zoe", "eu: zoe", "us: joe joe"]);
+    let error = import_events(format!("{flags} --from-part 2")).await.unwrap_err();
+    assert!(error.contains("--from-part is at most 1"), "{error}");
 }
 
 #[tokio::test]

@@ -108,6 +108,9 @@ pub(crate) struct EventArgs {
     /// Add the items that the catalog lacks, with the file's titles. The first token also needs `items:write`.
     #[arg(long)]
     pub(super) add_items: bool,
+    /// Send nothing before this part of a large file. An import that was stopped names it.
+    #[arg(long, value_name = "PART", default_value_t = 1, conflicts_with = "dry_run")]
+    pub(super) from_part: u64,
     #[command(flatten)]
     pub(super) common: FileArgs,
 }

@@ -1,11 +1,11 @@
-//! Reads rows and sends them in turns, one batch at a time. After a failure, the batch's first line is the place to go on.
+//! Reads rows and sends them in turns, one batch at a time. After a failure, it names the place to go on.
 
 use std::ops::ControlFlow;
 
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
-use super::error::ImportError;
+use super::error::{ImportError, ResumePoint};
 
 /// The receiver of batches. Each row comes with its line.
 pub(super) trait BatchSink {
@@ -13,6 +13,16 @@ pub(super) trait BatchSink {
     const BATCH_ROWS: usize;
 
     async fn send_batch(&mut self, rows: Vec<(u64, Self::Row)>) -> Result<(), ImportError>;
+
+    /// Sends the rows that were held back, after the last batch.
+    async fn send_rest(&mut self) -> Result<(), ImportError> {
+        Ok(())
+    }
+
+    /// Returns the place to go on after a failure in the batch that begins at `line`.
+    fn find_resume_point(&self, line: u64) -> ResumePoint {
+        ResumePoint::Line(line)
+    }
 }
 
 pub(super) struct BatchSender<S: BatchSink> {
@@ -49,16 +59,26 @@ impl<S: BatchSink> BatchSender<S> {
         if !self.rows.is_empty() {
             self.send_rows()?;
         }
+        self.run_step(self.first_line, async |sink| sink.send_rest().await)?;
         Ok(self.sink)
     }
 
     fn send_rows(&mut self) -> Result<(), ImportError> {
         let line = self.rows.first().map_or(self.first_line, |(line, _)| *line);
-        let sending = self.sink.send_batch(std::mem::take(&mut self.rows));
-        let result = self.runtime.block_on(self.stop.run_until_cancelled(sending));
-        result
-            .unwrap_or(Err(ImportError::Interrupted))
-            .map_err(|error| ImportError::Stopped { line, source: Box::new(error) })
+        let rows = std::mem::take(&mut self.rows);
+        self.run_step(line, async |sink| sink.send_batch(rows).await)
+    }
+
+    fn run_step(
+        &mut self,
+        line: u64,
+        step: impl AsyncFnOnce(&mut S) -> Result<(), ImportError>,
+    ) -> Result<(), ImportError> {
+        let result = self.runtime.block_on(self.stop.run_until_cancelled(step(&mut self.sink)));
+        result.unwrap_or(Err(ImportError::Interrupted)).map_err(|error| ImportError::Stopped {
+            resume_at: self.sink.find_resume_point(line),
+            source: Box::new(error),
+        })
     }
 }
 

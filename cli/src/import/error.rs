@@ -42,11 +42,33 @@ pub(crate) enum ImportError {
     #[error("interrupted")]
     Interrupted,
     #[error(
-        "{source}. All that is stored stays. To go on, repeat the command with --from-line {line}"
+        "the temporary folder can't take a copy of the rows ({0}): make room there, or name another in TMPDIR"
     )]
-    Stopped { line: u64, source: Box<Self> },
+    Spool(#[source] std::io::Error),
+    #[error(
+        "--from-part is at most {0} for this file: give the number that the stopped import named"
+    )]
+    NoSuchPart(u64),
+    #[error("{source}. All that is stored stays. To go on, repeat the command with {resume_at}")]
+    Stopped { resume_at: ResumePoint, source: Box<Self> },
     #[error("no row can be imported: {0}")]
     NothingImported(String),
+}
+
+/// The place at which a stopped import goes on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ResumePoint {
+    Line(u64),
+    Part(u64),
+}
+
+impl std::fmt::Display for ResumePoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Line(line) => write!(f, "--from-line {line}"),
+            Self::Part(part) => write!(f, "--from-part {part}"),
+        }
+    }
 }
 
 impl ImportError {

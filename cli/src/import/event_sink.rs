@@ -11,7 +11,8 @@ use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
 use super::catalog_check::CatalogCheck;
 use super::cluster::ClusterClients;
-use super::error::ImportError;
+use super::error::{ImportError, ResumePoint};
+use super::event_spool::{EventSpool, NumberedEvent};
 use super::homes::{EVENTS_PATH, HomeDirectory};
 use super::output::StoredEvents;
 use super::router_client::RouterClient;
@@ -19,11 +20,13 @@ use super::router_client::RouterClient;
 /// The rows of one call. They stay far below the limit of 64 MiB.
 const CALL_ROWS: usize = 5000;
 
-type NumberedEvent = (u64, v1::ImportedEvent);
-
 pub(super) struct EventSink {
     homes: HomeDirectory,
     progress: ProgressBar,
+    /// The rows of a file that is larger than a batch. They are sent after the last batch.
+    spool: Option<EventSpool>,
+    /// `None` for a file without parts.
+    first_unsent_part: Option<u64>,
     pub(super) catalog: CatalogCheck,
     pub(super) stored: StoredEvents,
     pub(super) left_out: RowReport,
@@ -33,8 +36,15 @@ impl EventSink {
     pub(super) async fn connect(
         clients: ClusterClients,
         args: &EventArgs,
+        row_count: u64,
         progress: ProgressBar,
     ) -> Result<Self, ImportError> {
+        let part_count = EventSpool::count_parts(row_count, Self::BATCH_ROWS as u64);
+        if args.from_part > part_count {
+            return Err(ImportError::NoSuchPart(part_count));
+        }
+        let spool = (part_count > 1).then(|| EventSpool::new(part_count, args.from_part));
+        let spool = spool.transpose().map_err(ImportError::Spool)?;
         let mut homes = HomeDirectory::connect(&clients).await?;
         if let Some(home) = &args.home {
             homes.resolve_homes([home].into()).await?;
@@ -46,31 +56,24 @@ impl EventSink {
         Ok(Self {
             homes,
             progress,
+            spool,
+            first_unsent_part: (part_count > 1).then_some(args.from_part),
             catalog,
             stored: StoredEvents::default(),
             left_out: RowReport::default(),
         })
     }
-}
 
-impl BatchSink for EventSink {
-    type Row = EventRow;
-    /// A large batch brings more rows of one person together. The cluster stores them in one step.
-    const BATCH_ROWS: usize = 350_000;
-
-    async fn send_batch(&mut self, rows: Vec<(u64, EventRow)>) -> Result<(), ImportError> {
-        self.catalog.check_items(&rows).await?;
-        self.homes
-            .resolve_homes(rows.iter().filter_map(|(_, row)| row.home.as_ref()).collect())
-            .await?;
+    async fn send_by_domain(
+        &mut self,
+        events: impl IntoIterator<Item = NumberedEvent>,
+    ) -> Result<(), ImportError> {
         let mut by_domain = BTreeMap::new();
-        for (line, row) in rows {
-            match self.homes.find_router(row.home.as_ref()) {
-                Ok((domain, router)) => by_domain
-                    .entry(domain)
-                    .or_insert((router, Vec::new()))
-                    .1
-                    .push((line, row_to_message(row))),
+        for (line, event) in events {
+            match self.homes.find_router(event.home.as_ref()) {
+                Ok((domain, router)) => {
+                    by_domain.entry(domain).or_insert((router, Vec::new())).1.push((line, event))
+                }
                 Err(reason) => self.left_out.add_row(line, &reason),
             }
         }
@@ -86,6 +89,46 @@ impl BatchSink for EventSink {
             self.left_out.add_report(left_out);
         }
         Ok(())
+    }
+}
+
+impl BatchSink for EventSink {
+    type Row = EventRow;
+    /// A large batch brings more rows of one person together. The cluster stores them in one step.
+    const BATCH_ROWS: usize = 350_000;
+
+    async fn send_batch(&mut self, rows: Vec<(u64, EventRow)>) -> Result<(), ImportError> {
+        self.catalog.check_items(&rows).await?;
+        self.homes
+            .resolve_homes(rows.iter().filter_map(|(_, row)| row.home.as_ref()).collect())
+            .await?;
+        let mut events = rows.into_iter().map(|(line, row)| (line, row_to_message(row)));
+        let Some(spool) = &mut self.spool else { return self.send_by_domain(events).await };
+        events.try_for_each(|event| {
+            if !spool.add_event(&event).map_err(ImportError::Spool)? {
+                self.progress.dec_length(1);
+            }
+            Ok(())
+        })
+    }
+
+    async fn send_rest(&mut self) -> Result<(), ImportError> {
+        let Some(mut spool) = self.spool.take() else { return Ok(()) };
+        while let Some(mut part) = spool.take_part().map_err(ImportError::Spool)? {
+            loop {
+                let events = part.read_events(Self::BATCH_ROWS).map_err(ImportError::Spool)?;
+                if events.is_empty() {
+                    break;
+                }
+                self.send_by_domain(events).await?;
+            }
+            self.first_unsent_part = Some(part.number + 1);
+        }
+        Ok(())
+    }
+
+    fn find_resume_point(&self, line: u64) -> ResumePoint {
+        self.first_unsent_part.map_or(ResumePoint::Line(line), ResumePoint::Part)
     }
 }
 

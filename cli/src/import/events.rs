@@ -98,8 +98,8 @@ fn send_file(
         return Err(ImportError::NoHome);
     }
     let bar = create_bar(file.row_count(), args.common.from_line);
-    let mut sender =
-        BatchSender::start(EventSink::connect(clients, args, bar.clone()), args.common.from_line)?;
+    let connect = EventSink::connect(clients, args, file.row_count(), bar.clone());
+    let mut sender = BatchSender::start(connect, args.common.from_line)?;
     let (mut summary, homeless) = visit_events(file, args, |row| sender.add_row(row.line, row))?;
     let mut sink = sender.finish()?;
     sink.left_out.add_report(homeless);

@@ -8,6 +8,7 @@ mod catalog_check;
 mod cluster;
 mod error;
 mod event_sink;
+mod event_spool;
 mod events;
 mod homes;
 mod items;

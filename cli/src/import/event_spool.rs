@@ -1,0 +1,142 @@
+//! Divides the events of a large file into parts, so that all rows of a person are sent together.
+//!
+//! The cluster stores the rows of a person in one step. A file in the order of time scatters them, and the longer it is,
+//! the fewer meet in one batch. Without parts, ten times the people would take far more than ten times as long.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
+
+use bailiwick_proto::v1;
+use prost::Message as _;
+use sha2::{Digest as _, Sha256};
+
+/// The most parts. Each is an open file, and many systems allow a process 1,024.
+const PARTS_MAX: u64 = 512;
+
+/// An event with its line in the file.
+pub(super) type NumberedEvent = (u64, v1::ImportedEvent);
+
+/// The parts that are still to be sent, in temporary files without names.
+pub(super) struct EventSpool {
+    /// The parts by their number from 1. Those that were sent, in this run or an earlier one, are `None`.
+    parts: Vec<Option<BufWriter<File>>>,
+}
+
+/// The events of one part, in the order of the file.
+pub(super) struct SpoolPart {
+    pub(super) number: u64,
+    reader: BufReader<File>,
+}
+
+impl EventSpool {
+    /// Returns the number of parts for a file. A file that fits in one batch has one, and needs no spool.
+    pub(super) fn count_parts(rows: u64, batch_rows: u64) -> u64 {
+        // Parts differ in size, and each should fit in one batch.
+        if rows <= batch_rows { 1 } else { rows.div_ceil(batch_rows * 3 / 4).min(PARTS_MAX) }
+    }
+
+    /// Creates a spool that drops the rows of the parts before `first_part`.
+    pub(super) fn new(part_count: u64, first_part: u64) -> io::Result<Self> {
+        let create = |number| (number >= first_part).then(tempfile::tempfile).transpose();
+        let parts = (1..=part_count).map(|number| Ok(create(number)?.map(BufWriter::new)));
+        Ok(Self { parts: parts.collect::<io::Result<_>>()? })
+    }
+
+    /// Adds an event to its person's part. Returns false if that part was already sent.
+    pub(super) fn add_event(&mut self, (line, event): &NumberedEvent) -> io::Result<bool> {
+        // The hash is the same in every run, so a later run can skip parts.
+        let hash: [u8; 32] = Sha256::digest(&event.person).into();
+        let [a, b, c, d, ..] = hash;
+        let at = u32::from_le_bytes([a, b, c, d]) as usize % self.parts.len();
+        let Some(Some(part)) = self.parts.get_mut(at) else { return Ok(false) };
+        let message = event.encode_to_vec();
+        part.write_all(&line.to_le_bytes())?;
+        part.write_all(&(message.len() as u64).to_le_bytes())?;
+        part.write_all(&message).map(|()| true)
+    }
+
+    /// Takes the first part that is left.
+    pub(super) fn take_part(&mut self) -> io::Result<Option<SpoolPart>> {
+        let mut numbered = (1..).zip(&mut self.parts);
+        let Some((number, part)) = numbered.find_map(|(at, part)| Some((at, part.take()?))) else {
+            return Ok(None);
+        };
+        let mut file = part.into_inner()?;
+        file.rewind()?;
+        Ok(Some(SpoolPart { number, reader: BufReader::new(file) }))
+    }
+}
+
+impl SpoolPart {
+    /// Reads up to `count` more events. Returns none at the end.
+    pub(super) fn read_events(&mut self, count: usize) -> io::Result<Vec<NumberedEvent>> {
+        let (mut events, mut message) = (Vec::new(), Vec::new());
+        while events.len() < count && !self.reader.fill_buf()?.is_empty() {
+            let (line, length) = (self.read_number()?, self.read_number()?);
+            message.clear();
+            self.reader.by_ref().take(length).read_to_end(&mut message)?;
+            events.push((line, v1::ImportedEvent::decode(message.as_slice())?));
+        }
+        Ok(events)
+    }
+
+    fn read_number(&mut self) -> io::Result<u64> {
+        let mut bytes = [0; 8];
+        self.reader.read_exact(&mut bytes).map(|()| u64::from_le_bytes(bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Returns 1,000 events of 100 people who take turns.
+    fn build_events() -> Vec<NumberedEvent> {
+        let event = |line| v1::ImportedEvent {
+            person: format!("p{}", line % 100),
+            item: format!("i{line}"),
+            ..Default::default()
+        };
+        (0..1000).map(|line| (line, event(line))).collect()
+    }
+
+    /// Returns the events of each part from `first_part` on, read in small batches.
+    fn divide_events(first_part: u64) -> Vec<(u64, Vec<NumberedEvent>)> {
+        let mut spool = EventSpool::new(4, first_part).unwrap();
+        for event in build_events() {
+            spool.add_event(&event).unwrap();
+        }
+        let read_part = |mut part: SpoolPart| {
+            let batches = std::iter::repeat_with(|| part.read_events(7).unwrap());
+            let events = batches.take_while(|batch| !batch.is_empty()).flatten().collect();
+            (part.number, events)
+        };
+        std::iter::from_fn(|| spool.take_part().unwrap()).map(read_part).collect()
+    }
+
+    #[test]
+    fn a_part_has_all_rows_of_its_people_in_the_order_of_the_file() {
+        let parts = divide_events(1);
+        assert_eq!(parts.iter().map(|(_, events)| events.len()).sum::<usize>(), 1000);
+        for (_, events) in parts {
+            let people: BTreeSet<_> = events.iter().map(|(_, event)| &event.person).collect();
+            assert!((10..40).contains(&people.len()), "{} people", people.len());
+            let mut expected = build_events();
+            expected.retain(|(_, event)| people.contains(&event.person));
+            assert_eq!(events, expected);
+        }
+    }
+
+    #[test]
+    fn a_later_run_has_the_same_parts() {
+        assert_eq!(divide_events(3), divide_events(1)[2..]);
+    }
+
+    #[test]
+    fn parts_leave_room_in_a_batch_and_their_number_is_bounded() {
+        let counts = [0, 100, 101, 1000, u64::MAX].map(|rows| EventSpool::count_parts(rows, 100));
+        assert_eq!(counts, [1, 1, 2, 14, PARTS_MAX]);
+    }
+}
