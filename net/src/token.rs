@@ -36,7 +36,7 @@ pub const TOKEN_BYTES_MAX: usize = 8 << 10;
 /// The content of a verified token. `Debug` shows only the scopes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VerifiedToken {
-    /// The issuer that vouches for the user.
+    /// The issuer under whose name the user is known: the token's own, or the one in its setting `users_of`.
     pub issuer: Issuer,
     /// The holder of the token.
     pub subject: Subject,

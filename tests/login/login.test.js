@@ -1,6 +1,7 @@
 // A cluster knows nothing of a provider but its address.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -18,7 +19,8 @@ let answer = refuse;
 const server = createServer((request, response) => answer(request, response)).listen(0, "127.0.0.1");
 await once(server, "listening");
 const issuer = `http://127.0.0.1:${server.address().port}`;
-const cluster = await startCluster(createFolder(), "--data", "none", "--issuer", issuer);
+const folder = createFolder();
+const cluster = await startCluster(folder, "--data", "none", "--issuer", issuer);
 after(async () => {
   await cluster.stop();
   server.close().closeAllConnections();
@@ -50,9 +52,9 @@ async function logIn(alg, name = issuer) {
   return (await response.json()).access_token;
 }
 
-async function ask(token) {
+async function ask(token, path = "/v1/me/consent") {
   const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "20000" };
-  const response = await fetch(`${cluster.edge}/v1/me/consent`, { headers });
+  const response = await fetch(cluster.edge + path, { headers });
   return `${response.status} ${await response.text()}`;
 }
 
@@ -72,6 +74,15 @@ test("each new key works with its first token, and ends the key before", async (
     if (before) assert.match(await ask(before), /^401 .*not in the key set/, alg);
     before = token;
   }
+});
+
+test("a buyer who logs in has the orders that were imported", async () => {
+  // The provider's token has the client's name as its `sub`.
+  const input = "customer,product,consent\nshop,blue-teapot,granted\n";
+  const words = "import events - --kind purchase --home DE --age 18+ --add-items".split(" ");
+  const imported = spawnSync(process.env.BAILIWICK, words, { cwd: folder, input, encoding: "utf8" });
+  assert.equal(imported.status, 0, imported.stderr);
+  assert.match(await ask(await logIn("ES256"), "/v1/me/export"), /^200 .*blue-teapot/s);
 });
 
 test("the last keys bridge an outage, and an empty set revokes them", async () => {

@@ -24,14 +24,14 @@ fn format_tokens_section(layout: &StateLayout) -> String {
     )
 }
 
-/// Writes and checks the settings for `--issuer`.
+/// Writes and checks the settings for `--issuer`. Its users are those of `dev token`, so imported events are theirs.
 pub(super) fn format_provider_section(args: &RunArgs) -> Result<String, DevError> {
     let Some(issuer) = args.issuer.as_deref() else { return Ok(String::new()) };
     let [issuer, audience] =
         [issuer, args.audience.as_deref().unwrap_or(AUDIENCE)].map(toml::Value::from);
     let settings = format!(
         "issuer = {issuer}\naudience = {audience}\ndefault_home = 'EU-DE'\n\
-         default_scopes = ['recommend', 'events', 'person']\n"
+         default_scopes = ['recommend', 'events', 'person']\nusers_of = {ISSUER:?}\n"
     );
     let raw: RawTokens =
         toml::from_str(&settings).map_err(|error| DevError::Config(error.to_string()))?;

@@ -48,7 +48,7 @@ impl TokenClaims {
         let text = "it must have 1 to 128 bytes and no control characters";
         let child: Option<Subject> = claims.parse_claim("child", text)?;
         let verified = VerifiedToken {
-            issuer: self.issuer()?,
+            issuer: rules.users_of.clone().map_or_else(|| self.issuer(), Ok)?,
             subject: require_claim("sub", claims.parse_claim("sub", text)?)?,
             home: claims.home()?,
             app: claims.client_app()?,

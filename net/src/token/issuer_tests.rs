@@ -35,6 +35,15 @@ fn an_issuer_speaks_only_for_itself_its_homes_and_its_scopes() {
 }
 
 #[test]
+fn an_issuer_names_the_users_of_another_only_by_a_setting_and_under_its_own_rules() {
+    assert_eq!(verify("", json!({"users_of": "other"})).unwrap().issuer.as_str(), "dev");
+    let rules = "users_of = 'other'\nhomes = ['EU']";
+    assert_eq!(verify(rules, json!({})).unwrap().issuer.as_str(), "other");
+    assert_eq!(verify(rules, json!({"home": "US-CA"})), Err(TokenRefusal::Home));
+    assert_eq!(verify(rules, json!({"iss": "other"})), Err(TokenRefusal::UnknownKey));
+}
+
+#[test]
 fn claims_are_found_under_the_issuers_names() {
     let token =
         verify("", json!({"scope": null, "scp": ["events"], "azp": null, "appid": "a"})).unwrap();

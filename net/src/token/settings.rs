@@ -44,6 +44,9 @@ pub struct RawTokens {
     /// The places whose users the issuer may speak for. Without it, all.
     #[schemars(example = ["EU"])]
     homes: Option<Vec<String>>,
+    /// Another issuer whose users these tokens name: equal `sub`s are then one user. Without it, an issuer has its own.
+    #[schemars(example = &"https://old-login.example.org")]
+    users_of: Option<String>,
     /// The scopes that the issuer may grant. Without it, all; so set it if apps can ask for any scope.
     #[schemars(example = ["recommend", "events", "person"])]
     scopes: Option<Vec<String>>,
@@ -98,6 +101,8 @@ pub(super) struct IssuerRules {
     pub(super) clients: Option<BTreeMap<String, Service>>,
     /// The places whose users the issuer may speak for. Without a list, all.
     pub(super) homes: Option<Vec<Jurisdiction>>,
+    /// The issuer under whose name the users are known, if it is another one.
+    pub(super) users_of: Option<Issuer>,
     /// The scopes that the issuer may grant.
     pub(super) scopes: BTreeSet<TokenScope>,
     pub(super) default_home: Option<Jurisdiction>,
@@ -202,6 +207,7 @@ impl SectionReader {
             audience: raw.audience.as_deref().unwrap_or(AUDIENCE_DEFAULT).to_owned(),
             clients: raw.clients.as_ref().map(|clients| self.read_clients(clients)),
             homes: raw.homes.as_ref().map(|list| self.parse_list("homes", list)),
+            users_of: raw.users_of.as_ref().and_then(|text| self.parse_value("users_of", text)),
             scopes: scopes.unwrap_or_else(|| TokenScope::ALL.into()),
             default_home: raw
                 .default_home
@@ -260,6 +266,7 @@ impl RawTokens {
         self.audience.is_some()
             || self.clients.is_some()
             || self.homes.is_some()
+            || self.users_of.is_some()
             || self.scopes.is_some()
             || self.lifetime_s_max.is_some()
     }
