@@ -29,12 +29,12 @@ impl ClusterSurvey {
             .flat_map(|own| &own.nodes)
     }
 
-    fn statuses(&self) -> impl Iterator<Item = &v1::NodeStatus> {
+    fn all_statuses(&self) -> impl Iterator<Item = &v1::NodeStatus> {
         self.status.domains.iter().flat_map(|domain| &domain.nodes)
     }
 
-    fn rank(&self) -> (bool, usize) {
-        (self.report.is_ready, self.statuses().filter(|node| node.reachable).count())
+    fn rate_fullness(&self) -> (bool, usize) {
+        (self.report.is_ready, self.all_statuses().filter(|node| node.reachable).count())
     }
 }
 
@@ -53,11 +53,15 @@ pub(super) async fn choose_survey<E: ToString>(
         best = match (answer, best) {
             (None, best) => return best,
             (Some(Err(error)), best) => best.map_err(|_| error.to_string()),
-            (Some(Ok(new)), Ok(known)) if ClusterSurvey::rank(&known) >= new.rank() => Ok(known),
+            (Some(Ok(new)), Ok(known))
+                if ClusterSurvey::rate_fullness(&known) >= new.rate_fullness() =>
+            {
+                Ok(known)
+            }
             (Some(Ok(new)), _) => Ok(new),
         };
         if let Some(ready) = best.as_ref().ok().filter(|survey| survey.report.is_ready) {
-            if ready.statuses().all(|node| node.reachable) {
+            if ready.all_statuses().all(|node| node.reachable) {
                 return best;
             }
             deadline.get_or_insert_with(|| Instant::now() + SECOND_OPINION_WAIT);
@@ -71,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    fn survey(source: &str, is_ready: bool, reached: [bool; 3]) -> ClusterSurvey {
+    fn new_survey(source: &str, is_ready: bool, reached: [bool; 3]) -> ClusterSurvey {
         let nodes = reached.map(|reachable| v1::NodeStatus { reachable, ..Default::default() });
         let domain = v1::DomainStatus { nodes: nodes.into(), ..Default::default() };
         ClusterSurvey {
@@ -82,7 +86,7 @@ mod tests {
     }
 
     /// A last node never answers.
-    async fn choose(answers: Vec<ClusterSurvey>) -> (String, Duration) {
+    async fn time_choice(answers: Vec<ClusterSurvey>) -> (String, Duration) {
         let answers = stream::iter(answers).map(Ok::<_, String>).chain(stream::pending());
         let began = Instant::now();
         (choose_survey(answers).await.unwrap().source.to_string(), began.elapsed())
@@ -91,9 +95,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_has_not_met_a_peer_does_not_make_it_look_dead() {
         let (gap, all) = ([true, true, false], [true; 3]);
-        let answers = vec![survey("a:1", true, gap), survey("b:1", true, all)];
-        assert_eq!(choose(answers).await, ("b:1".into(), Duration::ZERO));
-        let answers = vec![survey("a:1", false, all), survey("b:1", true, gap)];
-        assert_eq!(choose(answers).await, ("b:1".into(), SECOND_OPINION_WAIT));
+        let answers = vec![new_survey("a:1", true, gap), new_survey("b:1", true, all)];
+        assert_eq!(time_choice(answers).await, ("b:1".into(), Duration::ZERO));
+        let answers = vec![new_survey("a:1", false, all), new_survey("b:1", true, gap)];
+        assert_eq!(time_choice(answers).await, ("b:1".into(), SECOND_OPINION_WAIT));
     }
 }
