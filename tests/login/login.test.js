@@ -52,9 +52,9 @@ async function logIn(alg, name = issuer) {
   return (await response.json()).access_token;
 }
 
-async function ask(token, path = "/v1/me/consent") {
+async function ask(token) {
   const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "20000" };
-  const response = await fetch(cluster.edge + path, { headers });
+  const response = await fetch(`${cluster.edge}/v1/me/consent`, { headers });
   return `${response.status} ${await response.text()}`;
 }
 
@@ -76,13 +76,25 @@ test("each new key works with its first token, and ends the key before", async (
   }
 });
 
-test("a buyer who logs in has the orders that were imported", async () => {
-  // The provider's token has the client's name as its `sub`.
-  const input = "customer,product,consent\nshop,blue-teapot,granted\n";
-  const words = "import events - --kind purchase --home DE --age 18+ --add-items".split(" ");
-  const imported = spawnSync(process.env.BAILIWICK, words, { cwd: folder, input, encoding: "utf8" });
-  assert.equal(imported.status, 0, imported.stderr);
-  assert.match(await ask(await logIn("ES256"), "/v1/me/export"), /^200 .*blue-teapot/s);
+test("a buyer who logs in gets a list from the orders that were imported", async () => {
+  const run = (line, input) => spawnSync(process.env.BAILIWICK, line.split(" "), { cwd: folder, input, encoding: "utf8" });
+  // The provider's token has the client's name as its `sub`. Half of the others buy tea too.
+  const rows = ["customer,product,consent", "shop,tea-0,granted", "shop,tea-1,granted"];
+  for (let buyer = 0; buyer < 120; buyer++) {
+    for (const step of [0, 1, 2, 4]) {
+      rows.push(`c${buyer},${buyer < 60 ? "tea" : "bike"}-${(buyer + step) % 10},granted`);
+    }
+  }
+  const imported = run("import events - --kind purchase --home DE --age 18+ --add-items", rows.join("\n"));
+  assert.match(imported.stdout, /482 linked.*bailiwick learn/s, imported.stderr);
+  assert.match(run(`learn status --router ${issuer}`).stderr, /--token-file/, "dev's token goes to no other router");
+  const learned = run("learn");
+  assert.equal(learned.status, 0, learned.stderr);
+
+  const headers = { authorization: `Bearer ${await logIn("ES256")}`, "x-request-timeout-ms": "20000" };
+  const answer = await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", headers, body: '{"limit": 1}' });
+  const [first] = (await answer.json()).items;
+  assert.match(`${first.item} from ${first.why[0].from}`, /^tea-[2-9] from tea-[01]$/);
 });
 
 test("the last keys bridge an outage, and an empty set revokes them", async () => {

@@ -172,8 +172,13 @@ fn format_outcome(outcome: ImportOutcome) -> String {
             } else {
                 ""
             };
+            let next = if linked > 0 {
+                "\nNext, `bailiwick learn` finds the items that go together in these events."
+            } else {
+                ""
+            };
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{why}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{why}{next}"
             )
         }
     }

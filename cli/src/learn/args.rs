@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::LearnError;
 use crate::client::ApiClient;
+use crate::dev::{StaffMember, StateLayout};
 
 /// Train a model in each circle of domains that may learn together, and serve it there.
 #[derive(Debug, Clone, Args)]
@@ -18,7 +19,7 @@ pub struct LearnArgs {
     pub command: Option<LearnCommand>,
     /// The options of the run.
     #[command(flatten)]
-    pub start: Option<StartArgs>,
+    pub start: StartArgs,
 }
 
 /// The subcommands of `bailiwick learn`.
@@ -42,12 +43,15 @@ pub enum LearnCommand {
 /// The router to ask, and the token to use.
 #[derive(Debug, Clone, Args)]
 pub struct TargetArgs {
-    /// Public address of a router, http://host:port.
+    /// Public address of a router, http://host:port. The default is the development cluster in --dir.
     #[arg(long)]
-    pub router: String,
-    /// File with a token of scope `cluster:admin`.
+    pub router: Option<String>,
+    /// File with a token of scope `cluster:admin`. A development cluster needs none.
     #[arg(long)]
-    pub token_file: PathBuf,
+    pub token_file: Option<PathBuf>,
+    /// State folder of the development cluster.
+    #[arg(long, default_value = ".bailiwick")]
+    pub dir: PathBuf,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
@@ -56,15 +60,9 @@ pub struct TargetArgs {
 /// The options of a training run.
 #[derive(Debug, Clone, Args)]
 pub struct StartArgs {
-    /// Public address of a router, http://host:port.
-    #[arg(long)]
-    pub router: String,
-    /// File with a token of scope `cluster:admin`.
-    #[arg(long)]
-    pub token_file: PathBuf,
-    /// Print JSON.
-    #[arg(long)]
-    pub json: bool,
+    /// The router and the token.
+    #[command(flatten)]
+    pub target: TargetArgs,
     /// Number of sums over the domains.
     #[arg(long)]
     pub rounds: Option<u32>,
@@ -91,19 +89,32 @@ pub struct StartArgs {
 
 impl TargetArgs {
     pub(super) fn create_client(&self) -> Result<ApiClient, LearnError> {
-        let read = std::fs::read_to_string(&self.token_file);
-        let file = || self.token_file.clone();
-        let text = read.map_err(|source| LearnError::File { file: file(), source })?;
-        Ok(ApiClient::new(&self.router)?.with_token(text.trim())?)
+        let layout = StateLayout::new(&self.dir);
+        let dev = self.find_dev_router(&layout);
+        let router = self.router.as_ref().or(dev.as_ref().map(|(url, _)| url));
+        let client = ApiClient::new(router.ok_or(LearnError::NoTarget)?)?;
+        let token = match (&self.token_file, dev) {
+            (Some(file), _) => std::fs::read_to_string(file)
+                .map_err(|source| LearnError::File { file: file.clone(), source })?,
+            (None, Some((_, person))) => person.mint_token(&layout).map_err(Box::new)?,
+            (None, None) => return Err(LearnError::NoTarget),
+        };
+        Ok(client.with_token(token.trim())?)
+    }
+
+    /// Returns the address of a development router, and a made-up person who works there. Returns `None` if `--router`
+    /// names another cluster, which must not get their token.
+    fn find_dev_router(&self, layout: &StateLayout) -> Option<(String, StaffMember)> {
+        StaffMember::ALL.into_iter().find_map(|person| {
+            let url = person.find_router(layout).ok()?.api_url();
+            let is_meant =
+                self.router.as_ref().is_none_or(|named| named.trim_end_matches('/') == url);
+            is_meant.then_some((url, person))
+        })
     }
 }
 
 impl StartArgs {
-    pub(super) fn to_target(&self) -> TargetArgs {
-        let Self { router, token_file, json, .. } = self.clone();
-        TargetArgs { router, token_file, json }
-    }
-
     pub(super) fn to_request(&self) -> v1::StartLearningRequest {
         let Self { rounds, dimensions, seed, epsilon, delta, balance, .. } = *self;
         let circles = self.circles.as_ref().map(ToString::to_string);

@@ -6,13 +6,19 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 
 use crate::client::ClientError;
+use crate::dev::DevError;
 
 /// The reason why there is no new model.
 #[derive(Debug, thiserror::Error)]
 pub enum LearnError {
-    /// The router and the token file are missing.
-    #[error("no router and token are given: add --router URL --token-file FILE")]
+    /// The router or the token file is missing, and no development cluster supplies it.
+    #[error(
+        "give --router URL and --token-file FILE, or run this in the folder of `bailiwick dev`"
+    )]
     NoTarget,
+    /// The development cluster gives no token.
+    #[error(transparent)]
+    Dev(#[from] Box<DevError>),
     /// The token file can't be read.
     #[error("{} can't be read: {source}", file.display())]
     File {
@@ -55,7 +61,7 @@ impl LearnError {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::NoTarget | Self::File { .. } => ErrorKind::Invalid,
+            Self::NoTarget | Self::Dev(_) | Self::File { .. } => ErrorKind::Invalid,
             Self::NothingWaits => ErrorKind::NotFound,
             Self::Client(error) => error.kind(),
             Self::RunFailed(_) | Self::NotStarted { .. } | Self::NotServed { .. } => {

@@ -54,11 +54,9 @@ pub async fn run_command(args: LearnArgs) -> Result<(), LearnError> {
             (target, wait_for_own_circle(&client, status).await?)
         }
         None => {
-            let start = args.start.ok_or(LearnError::NoTarget)?;
-            let target = start.to_target();
-            let client = target.create_client()?;
-            let status = run(&client, &start.to_request(), |line| eprintln!("{line}")).await?;
-            (target, status)
+            let client = args.start.target.create_client()?;
+            let status = run(&client, &args.start.to_request(), |line| eprintln!("{line}")).await?;
+            (args.start.target, status)
         }
     };
     match target.json {
