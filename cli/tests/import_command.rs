@@ -40,9 +40,9 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
     let homes = async move |headers: HeaderMap, body: String| {
         assert!(!body.contains("lee"));
         let domain = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
-        Json(
-            json!({"domain": domain, "edge": format!("{base}/{domain}"), "homes": {"DE": "eu", "US": "us", "IN": "in"}}),
-        )
+        let known = [("DE", "eu"), ("US", "us"), ("IN", "in")].into_iter();
+        let homes: Value = known.filter(|(code, _)| body.contains(code)).collect();
+        Json(json!({"domain": domain, "edge": format!("{base}/{domain}"), "homes": homes}))
     };
     let mut app = Router::new().route("/us/v1/import/homes", post(homes));
     for domain in ["eu", "us"] {
@@ -98,7 +98,7 @@ async fn a_stopped_import_names_the_line_to_go_on_from() {
 async fn a_large_file_goes_person_by_person_and_goes_on_from_a_part() {
     let (address, calls) = start_routers(StatusCode::UNAUTHORIZED).await;
     // Rows without a token fill more than a batch. They stand between the two rows of joe, whose part is the first.
-    let filler = "raj,a,IN\n".repeat(350_000);
+    let filler: String = (0..1000).map(|n| format!("raj{n},a,IN\n").repeat(350)).collect();
     let table = format!("user,item,country\njoe,a,US\nzoe,a,DE\n{filler}joe,b,US\n");
     let flags = format!("--router {address}/us --token eu --token us");
     let error = import_table(&table, &flags).await.unwrap_err();

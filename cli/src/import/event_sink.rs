@@ -64,10 +64,9 @@ impl EventSink {
         })
     }
 
-    async fn send_by_domain(
-        &mut self,
-        events: impl IntoIterator<Item = NumberedEvent>,
-    ) -> Result<(), ImportError> {
+    async fn send_by_domain(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
+        let homes = events.iter().filter_map(|(_, event)| event.home.as_ref());
+        self.homes.resolve_homes(homes.collect()).await?;
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -99,11 +98,10 @@ impl BatchSink for EventSink {
 
     async fn send_batch(&mut self, rows: Vec<(u64, EventRow)>) -> Result<(), ImportError> {
         self.catalog.check_items(&rows).await?;
-        self.homes
-            .resolve_homes(rows.iter().filter_map(|(_, row)| row.home.as_ref()).collect())
-            .await?;
         let mut events = rows.into_iter().map(|(line, row)| (line, row_to_message(row)));
-        let Some(spool) = &mut self.spool else { return self.send_by_domain(events).await };
+        let Some(spool) = &mut self.spool else {
+            return self.send_by_domain(events.collect()).await;
+        };
         events.try_for_each(|event| {
             if !spool.add_event(&event).map_err(ImportError::Spool)? {
                 self.progress.dec_length(1);
