@@ -1,7 +1,7 @@
 // A cluster knows nothing of a provider but its address.
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -52,6 +52,14 @@ async function logIn(alg, name = issuer) {
   return (await response.json()).access_token;
 }
 
+/** Runs a command beside the cluster. The provider answers meanwhile. */
+function run(line, input) {
+  return new Promise((resolve) => {
+    const end = (error, stdout, stderr) => resolve({ error, stdout, stderr });
+    execFile(process.env.BAILIWICK, line.split(" "), { cwd: folder }, end).stdin.end(input);
+  });
+}
+
 async function ask(token) {
   const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "20000" };
   const response = await fetch(`${cluster.edge}/v1/me/consent`, { headers });
@@ -77,7 +85,6 @@ test("each new key works with its first token, and ends the key before", async (
 });
 
 test("a buyer who logs in gets a list from the orders that were imported", async () => {
-  const run = (line, input) => spawnSync(process.env.BAILIWICK, line.split(" "), { cwd: folder, input, encoding: "utf8" });
   // The provider's token has the client's name as its `sub`. Half of the others buy tea too.
   const rows = ["customer,product,consent", "shop,tea-0,granted", "shop,tea-1,granted"];
   for (let buyer = 0; buyer < 120; buyer++) {
@@ -85,11 +92,11 @@ test("a buyer who logs in gets a list from the orders that were imported", async
       rows.push(`c${buyer},${buyer < 60 ? "tea" : "bike"}-${(buyer + step) % 10},granted`);
     }
   }
-  const imported = run("import events - --kind purchase --home DE --age 18+ --add-items", rows.join("\n"));
+  const imported = await run("import events - --kind purchase --home DE --age 18+ --add-items", rows.join("\n"));
   assert.match(imported.stdout, /482 linked.*bailiwick learn/s, imported.stderr);
-  assert.match(run(`learn status --router ${issuer}`).stderr, /--token-file/, "dev's token goes to no other router");
-  const learned = run("learn");
-  assert.equal(learned.status, 0, learned.stderr);
+  const foreign = await run(`learn status --router ${issuer}`);
+  assert.match(foreign.stderr, /--token-file/, "dev's token goes to no other router");
+  assert.ifError((await run("learn")).error);
 
   const headers = { authorization: `Bearer ${await logIn("ES256")}`, "x-request-timeout-ms": "20000" };
   const answer = await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", headers, body: '{"limit": 1}' });
