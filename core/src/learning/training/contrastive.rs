@@ -60,7 +60,7 @@ impl TrainingRound {
                 group,
                 update: &mut update,
             };
-            dispatch(work);
+            work.add_gradients();
         }
         Ok(update)
     }
@@ -74,6 +74,14 @@ struct GroupGradientKernel<'a> {
     negative_items: &'a [u32],
     group: &'a ExampleGroup,
     update: &'a mut DomainUpdate,
+}
+
+impl GroupGradientKernel<'_> {
+    /// Runs the kernel as this crate compiles it. Generic callers are compiled in other crates, some of them for size.
+    #[inline(never)]
+    fn add_gradients(self) {
+        dispatch(self);
+    }
 }
 
 /// Target vectors of the negatives, packed for both products that use them.
