@@ -303,7 +303,6 @@ async fn a_snapshot_that_fails_half_way_counts_as_an_old_one() {
     assert_eq!(node.machine.declined_snapshots(), 1);
 }
 
-/// The old tree is removed as soon as the new one is in use.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_finds_all_rows_while_a_snapshot_takes_over() {
     let scratch = tempfile::tempdir().unwrap();

@@ -8,16 +8,14 @@ use tokio::sync::watch;
 
 use super::engine::{DatabaseTree, StateDatabase};
 use super::error::StoreError;
+use super::patch::{SnapshotPatch, drop_patch};
 use super::reader::StateReader;
 use super::rows::{KeyValue, STATE_KEY};
 use super::scan::{ScanOverlay, SnapshotScan};
 use super::state::AppliedState;
-use super::view::{RowChanges, StateView};
+use super::view::{KeyRange, RowChanges, StateView};
 use crate::mutant::{Mutant, is_planted};
 use crate::types::{LogId, LogVersion, StoredMembership};
-
-/// The bytes of rows that are written at once while a snapshot is loaded.
-const LOAD_BATCH_BYTES: usize = 1 << 20;
 
 /// The applied state of one group.
 #[derive(Clone)]
@@ -41,11 +39,36 @@ pub(crate) struct GroupStoreInner {
     write_state: Mutex<WriteState>,
 }
 
-/// The tree in use and its generation. Each installed snapshot increases the generation.
+/// The rows that readers see.
 #[derive(Clone)]
-struct ActiveTree {
+pub(crate) struct ActiveTree {
     tree: DatabaseTree,
+    /// Each snapshot that is loaded into a new tree increases the generation.
     generation: u64,
+    /// The patch that is being merged into the tree.
+    patch: Option<SnapshotPatch>,
+    /// The number of times that the tree or the patch was exchanged.
+    exchanges: u64,
+}
+
+impl ActiveTree {
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        match &self.patch {
+            Some(patch) => patch.get(&self.tree, key),
+            None => self.tree.get(key),
+        }
+    }
+
+    pub(crate) fn scan_range(
+        &self,
+        range: KeyRange<'_>,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        match &self.patch {
+            Some(patch) => patch.scan_range(&self.tree, range, limit),
+            None => self.tree.range(range).take(limit).collect(),
+        }
+    }
 }
 
 /// The state that changes with every batch. Its lock keeps a batch and a page of a scan apart.
@@ -80,23 +103,25 @@ impl GroupStoreInner {
         self.active_tree.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn current_tree(&self) -> DatabaseTree {
-        self.active_tree().tree
-    }
-
-    /// Reads from the tree in use. An installed snapshot has a tree of its own, and the old tree is removed. A read
-    /// that was under way then fails or misses rows, so it is repeated.
+    /// Reads from the tree in use. The installation of a snapshot exchanges the tree or its patch. A read that was under
+    /// way then fails or misses rows, so it is repeated.
     pub(crate) fn read_tree<T>(
         &self,
-        read: impl Fn(&DatabaseTree) -> Result<T, StoreError>,
+        read: impl Fn(&ActiveTree) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         loop {
-            let ActiveTree { tree, generation } = self.active_tree();
-            let found = read(&tree);
-            if self.active_tree().generation == generation {
+            let active = self.active_tree();
+            let found = read(&active);
+            if self.active_tree().exchanges == active.exchanges {
                 return found;
             }
         }
+    }
+
+    fn exchange_tree(&self, change: impl FnOnce(&mut ActiveTree)) {
+        let mut active = self.active_tree.write().unwrap_or_else(PoisonError::into_inner);
+        change(&mut active);
+        active.exchanges += 1;
     }
 
     pub(crate) fn lock_write_state(&self) -> MutexGuard<'_, WriteState> {
@@ -121,7 +146,7 @@ impl GroupStore {
             applied_index: watch::Sender::new(state.applied_index()),
             overlay_room: Condvar::new(),
             engine,
-            active_tree: RwLock::new(ActiveTree { tree, generation }),
+            active_tree: RwLock::new(ActiveTree { tree, generation, patch: None, exchanges: 0 }),
             write_state: Mutex::new(WriteState { state, overlay: None, scans: 0 }),
         };
         Ok(Self { inner: Arc::new(inner) })
@@ -158,7 +183,7 @@ impl GroupStore {
         &self,
         work: impl FnOnce(&mut StateView<'_>) -> AppliedUpdate,
     ) -> Result<Vec<(Bytes, Option<Bytes>)>, StoreError> {
-        let tree = self.inner.current_tree();
+        let tree = self.inner.active_tree().tree;
         let mut view = StateView::new(&tree);
         let update = work(&mut view);
         let changes = view.into_changes()?;
@@ -206,9 +231,37 @@ impl GroupStore {
         SnapshotScan::start(&self.inner)
     }
 
-    /// Replaces the whole state with `rows`. They go to a new tree, which takes over only when all of it is durable.
-    /// So a kill at any moment leaves either the old state or the new one.
+    /// Replaces the whole state with `rows`. A kill at any moment leaves either the old state or the new one.
     pub(crate) fn replace_state(
+        &self,
+        rows: impl Iterator<Item = Result<KeyValue, StoreError>>,
+        state: AppliedState,
+    ) -> Result<(), StoreError> {
+        // A patch writes each difference twice. So it pays only if most rows can stay.
+        let present = self.applied_state().rows;
+        match present.min(state.rows) > present.max(state.rows) / 2 {
+            true => self.patch_tree(rows, state),
+            false => self.load_new_tree(rows, state),
+        }
+    }
+
+    fn patch_tree(
+        &self,
+        rows: impl Iterator<Item = Result<KeyValue, StoreError>>,
+        state: AppliedState,
+    ) -> Result<(), StoreError> {
+        let (inner, engine) = (&self.inner, &self.inner.engine);
+        let ActiveTree { tree, generation, .. } = inner.active_tree();
+        let name = tree_name(&inner.id, generation);
+        let patch = SnapshotPatch::write(engine, &name, rows, &state)?;
+        self.swap_in(state, |active| active.patch = Some(patch.clone()));
+        patch.merge_into(engine, &tree)?;
+        inner.exchange_tree(|active| active.patch = None);
+        drop_patch(engine, &name)
+    }
+
+    /// Loads `rows` into a new tree, which takes over only when all of it is durable.
+    fn load_new_tree(
         &self,
         rows: impl Iterator<Item = Result<KeyValue, StoreError>>,
         state: AppliedState,
@@ -225,14 +278,13 @@ impl GroupStore {
         let row = (pointer.as_bytes(), Some(generation.as_slice()));
         inner.engine.root_tree().apply_batch(std::iter::once(row))?;
         inner.engine.flush_durably()?;
-        self.swap_in(tree, old + 1, state);
+        self.swap_in(state, |active| (active.tree, active.generation) = (tree, old + 1));
         inner.engine.drop_tree(&tree_name(&inner.id, old))
     }
 
-    fn swap_in(&self, tree: DatabaseTree, generation: u64, state: AppliedState) {
+    fn swap_in(&self, state: AppliedState, change: impl FnOnce(&mut ActiveTree)) {
         let mut write_state = self.inner.lock_write_state();
-        *self.inner.active_tree.write().unwrap_or_else(PoisonError::into_inner) =
-            ActiveTree { tree, generation };
+        self.inner.exchange_tree(change);
         write_state.state = state;
         write_state.overlay = None;
     }
@@ -260,19 +312,12 @@ fn load_rows(
     state: &AppliedState,
 ) -> Result<(), StoreError> {
     let mut found = AppliedState::default();
-    let (mut pending, mut bytes) = (Vec::new(), 0);
-    for row in rows {
-        let row = row?;
-        update_hash_and_count(&mut found, &row.key, None, Some(&row.value));
-        bytes += row.key.len() + row.value.len();
-        pending.push(row);
-        if bytes >= LOAD_BATCH_BYTES {
-            write_rows(tree, &std::mem::take(&mut pending))?;
-            bytes = 0;
-        }
-    }
+    tree.write_in_batches(rows.map(|row| {
+        let KeyValue { key, value } = row?;
+        update_hash_and_count(&mut found, &key, None, Some(&value));
+        Ok((key, Some(value)))
+    }))?;
     check_sums(&found, state)?;
-    write_rows(tree, &pending)?;
     tree.apply_batch(std::iter::once((STATE_KEY, Some(state.encode().as_slice()))))
 }
 
@@ -284,8 +329,4 @@ pub(crate) fn check_sums(found: &AppliedState, announced: &AppliedState) -> Resu
     }
     let why = format!("{} rows with hash {}, not {rows} with {hash}", found.rows, found.hash);
     Err(StoreError::Damaged { what: "a snapshot".to_owned(), why })
-}
-
-fn write_rows(tree: &DatabaseTree, rows: &[KeyValue]) -> Result<(), StoreError> {
-    tree.apply_batch(rows.iter().map(|row| (&*row.key, Some(&*row.value))))
 }

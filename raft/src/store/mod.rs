@@ -12,6 +12,7 @@ pub mod error;
 pub mod group;
 pub mod machine;
 pub mod open;
+mod patch;
 pub mod reader;
 pub mod rows;
 pub mod scan;

@@ -14,6 +14,7 @@ use super::data_dir::DataDir;
 use super::engine::{DatabaseTree, StateDatabase, catch_panic};
 use super::error::StoreError;
 use super::group::{GroupStore, generation_key, tree_name};
+use super::patch::finish_all_patches;
 use super::rows::STATE_KEY;
 use super::state::AppliedState;
 use super::view::clamp_to_group_keys;
@@ -194,6 +195,7 @@ fn open_checked(
             "it is empty, and was not at the checkpoint".to_owned(),
         ));
     }
+    finish_all_patches(&engine)?;
     let found = check_trees(&engine, entries)?;
     Ok((engine, found))
 }

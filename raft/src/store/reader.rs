@@ -74,7 +74,7 @@ impl StateReader {
         limit: usize,
     ) -> Result<Vec<KeyValue>, StoreError> {
         match clamp_to_group_keys(range) {
-            Some(range) => self.group.read_tree(|tree| tree.range(range).take(limit).collect()),
+            Some(range) => self.group.read_tree(|tree| tree.scan_range(range, limit)),
             None => Ok(Vec::new()),
         }
     }

@@ -118,8 +118,7 @@ impl SnapshotScan {
         let Some(range) = clamp_to_group_keys((from, Bound::Unbounded)) else {
             return Err(interrupted_error());
         };
-        let rows: Vec<KeyValue> =
-            self.group.current_tree().range(range).take(PAGE_ROWS).collect::<Result<_, _>>()?;
+        let rows = self.group.read_tree(|tree| tree.scan_range(range, PAGE_ROWS))?;
         let upto = rows.last().filter(|_| rows.len() == PAGE_ROWS).map(|row| row.key.clone());
         self.done = upto.is_none();
         let mut page: BTreeMap<Bytes, Option<Bytes>> =

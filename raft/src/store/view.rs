@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::iter::Peekable;
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -9,6 +10,9 @@ use bytes::Bytes;
 use super::engine::DatabaseTree;
 use super::error::StoreError;
 use super::rows::{self, KeyValue, RowError};
+
+/// A key with its new value. Without a value, the row is deleted.
+pub(crate) type RowChange = (Bytes, Option<Bytes>);
 
 /// The rows of one batch of commands, not yet written.
 pub(crate) type RowChanges = BTreeMap<Bytes, Option<Bytes>>;
@@ -74,19 +78,10 @@ impl<'a> StateView<'a> {
     #[must_use]
     pub fn scan_range(&self, range: KeyRange<'_>, limit: usize) -> Vec<KeyValue> {
         let Some(range) = clamp_to_group_keys(range) else { return Vec::new() };
-        let mut merged = MergedRows {
-            tree: self.tree.range(range).peekable(),
-            changes: self.changes.range::<[u8], _>(range).peekable(),
-        };
-        let mut rows = Vec::new();
-        while rows.len() < limit {
-            match merged.next_row() {
-                Ok(Some(row)) => rows.push(row),
-                Ok(None) => break,
-                Err(error) => return self.record_failure(error),
-            }
-        }
-        rows
+        let changes = self.changes.range::<[u8], _>(range);
+        let changes = changes.map(|(key, value)| Ok((key.clone(), value.clone())));
+        let rows = MergedRows::new(self.tree.range(range), changes).take(limit);
+        rows.collect::<Result<_, _>>().unwrap_or_else(|error| self.record_failure(error))
     }
 
     /// Stops this replica at a command that it can't apply as the others do. Nothing of the batch is written, and the
@@ -137,29 +132,39 @@ pub(crate) fn clamp_to_group_keys<'k>((from, to): KeyRange<'k>) -> Option<KeyRan
     (!empty).then_some((from, to))
 }
 
-/// Two ordered streams of rows, merged into one. The batch's own rows hide those of the tree.
-struct MergedRows<T: Iterator, C: Iterator> {
-    tree: std::iter::Peekable<T>,
-    changes: std::iter::Peekable<C>,
+/// Two ordered streams, merged into one. The changes hide the rows of the tree.
+pub(crate) struct MergedRows<T: Iterator, C: Iterator> {
+    tree: Peekable<T>,
+    changes: Peekable<C>,
 }
 
-impl<'c, T, C> MergedRows<T, C>
+impl<T: Iterator, C: Iterator> MergedRows<T, C> {
+    pub(crate) fn new(tree: T, changes: C) -> Self {
+        Self { tree: tree.peekable(), changes: changes.peekable() }
+    }
+}
+
+impl<T, C> Iterator for MergedRows<T, C>
 where
     T: Iterator<Item = Result<KeyValue, StoreError>>,
-    C: Iterator<Item = (&'c Bytes, &'c Option<Bytes>)>,
+    C: Iterator<Item = Result<RowChange, StoreError>>,
 {
-    fn next_row(&mut self) -> Result<Option<KeyValue>, StoreError> {
+    type Item = Result<KeyValue, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let Some((key, _)) = self.changes.peek() else {
-                return self.tree.next().transpose();
+            let key = match self.changes.peek() {
+                None => return self.tree.next(),
+                Some(Err(error)) => return Some(Err(error.clone())),
+                Some(Ok((key, _))) => key,
             };
-            if let Some(row) = self.tree.next_if(|row| row.as_ref().map_or(true, |r| r.key < **key))
+            if let Some(row) = self.tree.next_if(|row| row.as_ref().map_or(true, |r| r.key < *key))
             {
-                return row.map(Some);
+                return Some(row);
             }
-            self.tree.next_if(|row| row.as_ref().is_ok_and(|r| r.key == **key));
-            if let Some((key, Some(value))) = self.changes.next() {
-                return Ok(Some(KeyValue { key: key.clone(), value: value.clone() }));
+            self.tree.next_if(|row| row.as_ref().is_ok_and(|r| r.key == *key));
+            if let Some(Ok((key, Some(value)))) = self.changes.next() {
+                return Some(Ok(KeyValue { key, value }));
             }
         }
     }
