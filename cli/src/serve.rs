@@ -177,7 +177,7 @@ pub(crate) async fn serve_router(file: &Path, stop: CancellationToken) -> Result
     let config = RawConfig::read(file).and_then(bailiwick_router::RouterConfig::try_from);
     let config = config.map_err(|errors| ServeError::Config(errors.to_string()))?;
     let tasks = TaskSupervisor::new();
-    let router = Router::start(RouterResources::open(config).await?, &tasks)?;
+    let router = Router::start(RouterResources::open(config)?, &tasks)?;
     let ended = wait_for_shutdown(&stop, &tasks).await;
     router.stop(STOP_TIMEOUT).await;
     ended

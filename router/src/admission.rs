@@ -30,6 +30,9 @@ const LATENCY_SLACK: Duration = Duration::from_micros(250);
 const DECREASE_FACTOR: f64 = 0.85;
 /// The weight of the newest latency in the baseline, in windows without a queue.
 const BASELINE_SMOOTHING: f64 = 0.05;
+/// The factor by which the baseline may rise in one window, while the limit is above its lowest. A queue may then be
+/// forming far below the limit, and must not become the baseline.
+const BASELINE_GROWTH_MAX: f64 = 1.03;
 /// The number of busy windows between probes. A probe halves the limit for one window. It corrects a baseline that
 /// was measured under load.
 const BUSY_WINDOWS_MAX: u32 = 100;
@@ -176,7 +179,8 @@ impl LatencyWindow {
             // The baseline then follows it.
             let drift =
                 baseline.mul_f64(1.0 - BASELINE_SMOOTHING) + now.mul_f64(BASELINE_SMOOTHING);
-            self.baseline_latency = Some(now.min(drift));
+            let most = if limit > LIMIT_MIN { baseline.mul_f64(BASELINE_GROWTH_MAX) } else { now };
+            self.baseline_latency = Some(now.min(drift).min(most));
             return limit;
         }
         self.busy_windows += 1;
@@ -256,6 +260,17 @@ mod tests {
         settle(&limiter, 8, 500);
         let limit = settle(&limiter, 8, 500);
         assert!((8..=24).contains(&limit), "{limit} let in");
+    }
+
+    #[test]
+    fn a_queue_that_grows_slowly_does_not_become_the_baseline() {
+        let limiter = AdaptiveLimiter::new(1024);
+        let mut window = limiter.window.lock().unwrap();
+        for waiting in 1..=16 {
+            window.next_limit(ms(4) * waiting, waiting as usize, LIMIT_INITIAL);
+        }
+        let baseline = window.baseline_latency.unwrap();
+        assert!(baseline < ms(8), "{baseline:?}");
     }
 
     #[test]

@@ -11,12 +11,16 @@ use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::secret::FileError;
 use bailiwick_net::tls::TlsError;
 use bailiwick_net::token::{TokenSetupError, TokenVerifier};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
 use crate::certificates::{MutualTlsConnector, PublicCertificate, RouterCertificates};
 use crate::config::{RouterConfig, RoutingConfig};
 use crate::console::ConsoleConfig;
 use crate::topology::NodeConnector;
+
+/// The most connections that wait to be accepted. Clients open many at once when answers are late. The system drops
+/// those beyond tokio's default of 128, and their clients try again only after a second.
+const BACKLOG: u32 = 4096;
 
 /// A router can't start.
 #[derive(Debug, thiserror::Error)]
@@ -102,7 +106,7 @@ impl RouterResources {
     ///
     /// # Errors
     /// [`StartError`] for a file or a port that can't be used.
-    pub async fn open(config: RouterConfig) -> Result<Self, StartError> {
+    pub fn open(config: RouterConfig) -> Result<Self, StartError> {
         let process = Arc::new(ProcessCertificates::load(&config.identity, &config.trust)?);
         let identity = process.credentials.identity().clone();
         if identity.role != ProcessRole::Router {
@@ -113,8 +117,7 @@ impl RouterResources {
         let public = config.tls.map(PublicCertificate::load).transpose()?;
         let tls = public.as_ref().map(PublicCertificate::to_server_config).transpose()?;
         let certificates = Some(RouterCertificates { process, public });
-        let (public, admin) =
-            (bind_listener(config.listen).await?, bind_listener(config.admin_listen).await?);
+        let (public, admin) = (bind_listener(config.listen)?, bind_listener(config.admin_listen)?);
         Ok(Self {
             local_domain: identity.domain,
             routing: config.routing,
@@ -129,6 +132,31 @@ impl RouterResources {
     }
 }
 
-async fn bind_listener(address: SocketAddr) -> Result<TcpListener, StartError> {
-    TcpListener::bind(address).await.map_err(|source| StartError::Bind { address, source })
+fn bind_listener(address: SocketAddr) -> Result<TcpListener, StartError> {
+    let bind = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    };
+    bind().map_err(|source| StartError::Bind { address, source })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn hundreds_of_connections_can_wait_for_a_busy_router() {
+        let listener = bind_listener("127.0.0.1:0".parse().unwrap()).unwrap();
+        for waiting in 0..500 {
+            let connect = TcpStream::connect(listener.local_addr().unwrap());
+            let connected = tokio::time::timeout(Duration::from_secs(10), connect).await;
+            assert!(matches!(connected, Ok(Ok(_))), "after {waiting}: {connected:?}");
+        }
+    }
 }

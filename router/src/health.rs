@@ -11,6 +11,10 @@ pub(crate) const FAILURES_MAX: u32 = 2;
 const LATENCY_SMOOTHING: f64 = 0.2;
 /// The latency assumed for a new node, in seconds. The node gets requests soon, but is not preferred.
 const UNKNOWN_LATENCY_S: f64 = 0.002;
+/// A node counts as awake for this long after it got a request.
+const AWAKE_TIME: Duration = Duration::from_millis(3);
+/// An awake node is preferred until it has this many requests in flight.
+const AWAKE_REQUESTS_MAX: u32 = 3;
 
 #[derive(Debug, Default)]
 struct HealthState {
@@ -59,6 +63,16 @@ impl NodeHealth {
     /// Returns true if the node got a client's request within `time`.
     pub(crate) fn was_requested(&self, time: Duration) -> bool {
         self.lock_state().requested_at.is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Returns true if the node has just got a request, answers quickly, and has room for another. Waking a second node
+    /// would then cost more than the wait: short calls to one node share its wake-ups, writes and caches.
+    pub(crate) fn is_awake_with_room(&self) -> bool {
+        let state = self.lock_state();
+        state.failures == 0
+            && state.in_flight < AWAKE_REQUESTS_MAX
+            && state.latency_s.is_some_and(|latency_s| latency_s < AWAKE_TIME.as_secs_f64())
+            && state.requested_at.is_some_and(|at| at.elapsed() < AWAKE_TIME)
     }
 
     /// The exponentially weighted average latency, in seconds.
@@ -122,6 +136,25 @@ mod tests {
         assert!(health.record_failure() && !health.is_up());
         assert!(!health.record_failure(), "it is marked once");
         assert!(health.record_answer(Duration::from_millis(1)) && health.is_up());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_is_preferred_only_while_it_is_awake_quick_and_not_full() {
+        let health = NodeHealth::default();
+        health.record_answer(Duration::from_millis(1));
+        assert!(!health.is_awake_with_room(), "it got no request yet");
+        let mut in_flight = vec![health.track_request(), health.track_request()];
+        assert!(health.is_awake_with_room());
+        in_flight.push(health.track_request());
+        assert!(!health.is_awake_with_room(), "it is full");
+        in_flight.clear();
+        tokio::time::advance(AWAKE_TIME).await;
+        assert!(!health.is_awake_with_room(), "it sleeps again");
+        drop(health.track_request());
+        health.record_failure();
+        assert!(!health.is_awake_with_room(), "it failed");
+        health.record_answer(Duration::from_millis(20));
+        assert!(!health.is_awake_with_room(), "it is slow");
     }
 
     #[test]

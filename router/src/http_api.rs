@@ -217,6 +217,11 @@ fn content_length(parts: &Parts) -> usize {
     length.and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
+/// Returns true if the body has at most 4 KiB. It then arrives together with its head.
+pub(crate) fn has_small_body(parts: &Parts) -> bool {
+    parts.headers.contains_key(CONTENT_LENGTH) && content_length(parts) <= 4 << 10
+}
+
 async fn read_body(state: &RouterState, parts: &Parts, mut body: Body) -> Result<Bytes, BodyError> {
     const MAX: usize = limits::BODY_BYTES_MAX;
     if body.is_end_stream() {
@@ -237,13 +242,11 @@ async fn read_body(state: &RouterState, parts: &Parts, mut body: Body) -> Result
 /// Reads and drops the body of a refused request, up to 16 MiB. A connection that closes while the client still sends
 /// is reset, and the client would never see the refusal.
 ///
-/// This is not needed for a client that sent `Expect` and waits for permission to send. Nor is it needed for a body
-/// of at most 4 KiB, which arrives together with its head.
+/// This is not needed for a client that sent `Expect` and waits for permission to send. Nor is it needed for a small
+/// body.
 fn drain_body(state: &RouterState, parts: &Parts, body: Body) {
     const MAX: usize = 16 << 20;
-    const SMALL: usize = 4 << 10;
-    let small = parts.headers.contains_key(CONTENT_LENGTH) && content_length(parts) <= SMALL;
-    if small || body.is_end_stream() || parts.headers.contains_key(EXPECT) {
+    if has_small_body(parts) || body.is_end_stream() || parts.headers.contains_key(EXPECT) {
         return;
     }
     let wait = state.config.limits.body_timeout;

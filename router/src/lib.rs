@@ -24,6 +24,7 @@ mod certificates;
 mod client_address;
 pub mod config;
 mod console;
+mod early_refusal;
 mod embedded;
 pub mod endpoints;
 mod fairness;
@@ -61,6 +62,7 @@ pub use state::Clock;
 pub use topology::NodeConnector;
 
 use client_address::ClientAddresses;
+use early_refusal::EarlyRefusal;
 use peer_limit::PeerLimit;
 use serve::{ListenerConfig, ListeningPort, PortRoutes};
 use state::RouterState;
@@ -122,6 +124,7 @@ impl Router {
         let public_routes = PortRoutes {
             http: pages::build_routes(shop).merge(api).with_state(()),
             grpc: Some(grpc.layer(build_cors_layer()).with_state(())),
+            early_refusal: Some(EarlyRefusal::new(Arc::clone(&state))),
         };
         let public_config = ListenerConfig {
             name: "public",
@@ -155,8 +158,8 @@ impl Router {
         };
         let console = console.map(|config| console::build_routes(config, &state));
         let http = http_api::build_admin_routes(&state).merge(console.unwrap_or_default());
-        let admin =
-            serve::serve_port(admin, PortRoutes { http, grpc: None }, admin_config, &tasks)?;
+        let admin_routes = PortRoutes { http, grpc: None, early_refusal: None };
+        let admin = serve::serve_port(admin, admin_routes, admin_config, &tasks)?;
         lease::start_background_tasks(&state, &tasks);
         if let Some(certificates) = certificates {
             certificates.start_tasks(Arc::clone(&state), &tasks);

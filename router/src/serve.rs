@@ -23,13 +23,15 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
+use tokio::task::yield_now;
 use tokio::time::{Sleep, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::client_address::ClientAddresses;
-use crate::fairness::ClientFairness;
+use crate::early_refusal::EarlyRefusal;
+use crate::fairness::{ClientFairness, ClientStanding};
 use crate::peer_limit::PeerLimit;
 use crate::unread_answers::UnreadAnswers;
 
@@ -49,19 +51,30 @@ pub(crate) fn peer_ip(extensions: &Extensions) -> Option<IpAddr> {
 }
 
 /// The HTTP and gRPC routes of one port.
-#[derive(Clone)]
 pub(crate) struct PortRoutes {
     pub(crate) http: Router,
     /// `None` on the admin port.
     pub(crate) grpc: Option<Router>,
+    /// `None` on the admin port.
+    pub(crate) early_refusal: Option<EarlyRefusal>,
 }
 
 impl PortRoutes {
     async fn route_request(
-        self,
-        mut request: Request<Incoming>,
+        &self,
+        request: Request<Incoming>,
         peer: SocketAddr,
+        standing: ClientStanding,
     ) -> Response<Body> {
+        let (head, body) = request.into_parts();
+        let refusal = self.early_refusal.as_ref().and_then(|early| early.refuse(&head, standing));
+        if let Some(refusal) = refusal {
+            // Answers of nodes that are ready go out first.
+            yield_now().await;
+            return refusal;
+        }
+        let mut request = Request::from_parts(head, body);
+        request.extensions_mut().insert(standing);
         request.extensions_mut().insert(PeerAddress(peer));
         if let Some(uri) = trim_slashes(request.uri()) {
             *request.uri_mut() = uri;
@@ -70,9 +83,9 @@ impl PortRoutes {
             .headers()
             .get(CONTENT_TYPE)
             .is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-        let router = match self.grpc {
-            Some(grpc) if wants_grpc => grpc,
-            _ => self.http,
+        let router = match &self.grpc {
+            Some(grpc) if wants_grpc => grpc.clone(),
+            _ => self.http.clone(),
         };
         router
             .oneshot(request.map(Body::new))
@@ -137,7 +150,7 @@ pub(crate) fn serve_port(
     let (children, stop) = (tasks.child(settings.name), accept_token.clone());
     let serve_task = tasks.spawn(format!("{} port", settings.name), async move {
         let open = GracefulShutdown::new();
-        let accepted = accept_connections(&listener, routes, settings, &open, children);
+        let accepted = accept_connections(&listener, Arc::new(routes), settings, &open, children);
         stop.run_until_cancelled(accepted).await;
         drop(listener);
         open.shutdown().await;
@@ -147,7 +160,7 @@ pub(crate) fn serve_port(
 
 async fn accept_connections(
     listener: &TcpListener,
-    routes: PortRoutes,
+    routes: Arc<PortRoutes>,
     settings: ListenerConfig,
     open: &GracefulShutdown,
     tasks: TaskSupervisor,
@@ -166,7 +179,7 @@ async fn accept_connections(
             settings.refused_connections.inc();
             continue;
         };
-        let (routes, settings, watcher) = (routes.clone(), settings.clone(), open.watcher());
+        let (routes, settings, watcher) = (Arc::clone(&routes), settings.clone(), open.watcher());
         tasks.spawn("connection", async move {
             settings.open_connections.inc();
             handle_connection(tcp, peer, routes, &settings, watcher).await;
@@ -179,7 +192,7 @@ async fn accept_connections(
 async fn handle_connection(
     tcp: TcpStream,
     peer: SocketAddr,
-    routes: PortRoutes,
+    routes: Arc<PortRoutes>,
     settings: &ListenerConfig,
     watcher: Watcher,
 ) {
@@ -201,7 +214,7 @@ async fn handle_connection(
 async fn serve_connection(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: SocketAddr,
-    routes: PortRoutes,
+    routes: Arc<PortRoutes>,
     settings: &ListenerConfig,
     watcher: Watcher,
 ) {
@@ -214,14 +227,13 @@ async fn serve_connection(
         (Arc::clone(&settings.fairness), settings.clients.identify(Some(peer.ip())));
     let flooded = Arc::new(Notify::new());
     let disconnect = flooded.clone();
-    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         let standing = fairness.count_request(client);
-        request.extensions_mut().insert(standing);
         asked.store(true, Ordering::Relaxed);
-        let (routes, answers) = (routes.clone(), Arc::clone(&answers));
+        let (routes, answers) = (Arc::clone(&routes), Arc::clone(&answers));
         let (fairness, disconnect) = (Arc::clone(&fairness), disconnect.clone());
         async move {
-            let response = routes.route_request(request, peer).await;
+            let response = routes.route_request(request, peer, standing).await;
             match fairness.schedule_answer(standing, &response) {
                 Some(Duration::ZERO) => {}
                 Some(delay) => sleep(delay).await,

@@ -38,6 +38,8 @@ use crate::topology::{ClusterView, ClusterViewCell};
 pub(crate) const OVERLOADED_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The retry delay if no node could answer.
 pub(crate) const UNAVAILABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The message for a request that gets no place at the nodes.
+pub(crate) const NO_ROOM: &str = "too many requests are under way";
 
 /// The router's state, shared by all requests.
 pub(crate) struct RouterState {
@@ -104,7 +106,7 @@ impl RouterState {
         let (headers, peer) = (&head.headers, peer_ip(&head.extensions));
         let standing = head.extensions.get().copied().unwrap_or_default();
         if !self.has_room(operation, standing) {
-            return Err(self.shed_request("too many requests are under way").into());
+            return Err(self.shed_request(NO_ROOM).into());
         }
         if self.unread_bytes.is_reached(peer) {
             return Err(self.shed_request("earlier answers were not read yet").into());
@@ -138,10 +140,11 @@ impl RouterState {
     /// Returns the failure of a request that is refused because of load, and counts it.
     fn shed_request(&self, words: &str) -> Failure {
         self.metrics.shed.inc();
-        Failure::new(ErrorKind::Overloaded, words).with_retry_after(OVERLOADED_RETRY_DELAY)
+        overload_failure(words)
     }
 
-    fn has_room(&self, operation: Operation, standing: ClientStanding) -> bool {
+    /// Returns true if a request would get a place at the nodes now.
+    pub(crate) fn has_room(&self, operation: Operation, standing: ClientStanding) -> bool {
         let limiter = self.find_limiter(operation);
         self.request_permits.available_permits() > 0
             && limiter.is_none_or(|limiter| limiter.has_room(standing))
@@ -183,7 +186,7 @@ impl RouterState {
                 _class_permit: class_permit,
             })
         });
-        permit.ok_or_else(|| self.shed_request("too many requests are under way"))
+        permit.ok_or_else(|| self.shed_request(NO_ROOM))
     }
 
     /// Records the latency of a node's answer. The limiters derive the nodes' load from it.
@@ -274,6 +277,10 @@ impl RouterState {
             Err(error) => format!("# {error}\n"),
         }
     }
+}
+
+pub(crate) fn overload_failure(words: &str) -> Failure {
+    Failure::new(ErrorKind::Overloaded, words).with_retry_after(OVERLOADED_RETRY_DELAY)
 }
 
 pub(crate) fn unreachable_failure() -> Failure {

@@ -170,8 +170,8 @@ fn attempt_timeout(
     }
 }
 
-/// Chooses up to two nodes of each domain by the power of two choices. The domains keep the order of the route. A call
-/// that older nodes don't take may try all nodes.
+/// Chooses up to two nodes of each domain: first one that is awake, otherwise by the power of two choices. The domains
+/// keep the order of the route. A call that older nodes don't take may try all nodes.
 fn plan_attempts(
     view: &ClusterView,
     route: &RequestRoute,
@@ -201,6 +201,8 @@ fn pick_nodes(view: &ClusterView, target: &RouteTarget, wanted: usize) -> Vec<Ar
         view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
     let (draining, mut living): (Vec<_>, Vec<_>) = up.partition(|node| node.health.is_draining());
     let mut picked = Vec::with_capacity(wanted);
+    let awake = living.iter().position(|node| node.health.is_awake_with_room());
+    picked.extend(awake.map(|at| Arc::clone(living.swap_remove(at))));
     while picked.len() < wanted && !living.is_empty() {
         let mut rng = rand::rng();
         let (one, other) = (rng.random_range(0..living.len()), rng.random_range(0..living.len()));

@@ -129,6 +129,27 @@ async fn more_than_can_be_borne_is_shed_at_once() {
     rig.end().await;
 }
 
+/// Only a request that states a small length is refused before its route, and so before the layer that adds `vary`.
+#[tokio::test]
+async fn a_refusal_before_the_route_reads_and_counts_like_one_of_the_route() {
+    let rig = rig_with("eu", "EU-DE", |routing| routing.limits.concurrency_max = 1).await;
+    let state = &rig.router.state;
+    let only_place = state.request_permits.try_acquire().unwrap();
+    for path in ["/v1/recommendations", "/v1/events"] {
+        let mut early = rig.send("POST", path, &[], "{}").await;
+        let mut routed = rig.send("POST", path, &[], " ".repeat(5000)).await;
+        assert!(routed.1.remove("vary").is_some() && !early.1.contains_key("vary"), "{path}");
+        assert!(routed.1.remove("date").is_some() && early.1.remove("date").is_some());
+        assert_eq!((early.0, &early), (429, &routed), "{path}");
+    }
+    let metrics = state.metrics_text();
+    assert!(metrics.contains("shed_total 4"), "{metrics}");
+    assert!(metrics.contains(r#"{operation="recommend",outcome="overloaded"} 2"#), "{metrics}");
+    drop(only_place);
+    assert_eq!(rig.send("POST", "/v1/recommendations", &[], "{}").await.0, 200);
+    rig.end().await;
+}
+
 #[tokio::test]
 async fn a_stop_answers_what_is_under_way() {
     let rig = rig("eu", "EU-DE").await;

@@ -24,7 +24,7 @@ pub(in crate::dev) async fn start(
     let tasks = TaskSupervisor::new();
     let nodes = try_join_all(plan.nodes().map(|node| start_node(node, &tasks))).await?;
     let routers = plan.routers().map(|router| start_router(router, shop.clone(), &tasks));
-    let routers = try_join_all(routers).await?;
+    let routers = routers.collect::<Result<_, _>>()?;
     Ok(InProcessCluster { nodes, routers, tasks })
 }
 
@@ -36,7 +36,7 @@ async fn start_node(plan: &NodePlan, tasks: &TaskSupervisor) -> Result<Node, Dev
     started.map_err(|source| DevError::Node { name: plan.name.clone(), source: Box::new(source) })
 }
 
-async fn start_router(
+fn start_router(
     plan: &RouterPlan,
     shop: Option<axum::Router>,
     tasks: &TaskSupervisor,
@@ -45,7 +45,7 @@ async fn start_router(
         .and_then(bailiwick_router::RouterConfig::try_from)
         .map_err(|errors| DevError::Config(errors.to_string()))?;
     let refused = |source| DevError::Router { name: plan.domain.clone(), source };
-    let resources = RouterResources::open(config).await.map_err(refused)?;
+    let resources = RouterResources::open(config).map_err(refused)?;
     Router::start_with_shop(resources, shop, tasks).map_err(refused)
 }
 
