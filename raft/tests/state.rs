@@ -23,7 +23,7 @@ use bailiwick_raft::types::{Entry, LogId, Membership};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use proptest::prelude::*;
-use support::state::{Node, command, copy, member, membership};
+use support::state::{Node, command, copy, member, membership, send};
 
 /// Returns commands that put 300 different keys. Every seventh command deletes one.
 fn commands(from: u64, count: u64) -> impl Iterator<Item = String> {
@@ -194,22 +194,6 @@ async fn a_snapshot_built_under_applies_is_the_state_at_its_log_id() {
         send(&snapshot, &mut received).await;
         assert_eq!(received.summary(), stopped.summary(), "round {round} at {covered}");
     }
-}
-
-/// Streams a snapshot to another node and installs it there.
-async fn send(snapshot: &bailiwick_raft::types::Snapshot, to: &mut Node) {
-    use std::io::Read;
-    let mut receiver = to.machine.receive_snapshot(snapshot.snapshot.length).unwrap();
-    let (mut reader, mut buffer) = (snapshot.snapshot.reader(), vec![0; 777]);
-    loop {
-        let read = reader.read(&mut buffer).unwrap();
-        if read == 0 {
-            break;
-        }
-        receiver.write(&buffer[..read]).unwrap();
-    }
-    let file = receiver.finish(snapshot.snapshot.sha256).unwrap();
-    to.machine.install_snapshot(&snapshot.meta, file).await.unwrap();
 }
 
 #[tokio::test]

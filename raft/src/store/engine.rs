@@ -7,6 +7,7 @@
 //!   up to 19 rows side by side. So the segments are large enough for a page of the largest rows.
 //! - Iterators are not snapshots.
 //! - Dropping a tree takes quadratic time: each freed page is compared with all free pages.
+//! - The pages that a batch replaces are freed only by later calls. So large batches in a row fill the memory.
 //! - Opening a damaged directory may panic.
 //! - A dropped database may hold its lock for a moment longer, since its threads end by themselves.
 
@@ -33,9 +34,6 @@ const SEGMENT_BYTES: usize = 8 << 20;
 /// The bytes of a segment in databases of the first release. sled can't change them. Such a database keeps them until
 /// it is rebuilt, for example after a power cut that emptied one of those files.
 const FIRST_SEGMENT_BYTES: usize = 512 << 10;
-
-/// The bytes of rows that are written at once while a snapshot is installed.
-const BATCH_BYTES: usize = 1 << 20;
 
 /// A database with its trees.
 #[derive(Debug)]
@@ -182,25 +180,18 @@ impl DatabaseTree {
         self.0.apply_batch(batch).map_err(convert_sled_error("write"))
     }
 
-    /// Writes any number of changes. They are not one batch, so a kill may leave some of them.
-    pub(crate) fn write_in_batches(
+    /// Writes any number of changes, one by one. A kill may leave some of them.
+    pub(crate) fn write_each(
         &self,
-        changes: impl Iterator<Item = Result<RowChange, StoreError>>,
+        mut changes: impl Iterator<Item = Result<RowChange, StoreError>>,
     ) -> Result<(), StoreError> {
-        let write = |batch: &[RowChange]| {
-            self.apply_batch(batch.iter().map(|(key, value)| (&**key, value.as_deref())))
-        };
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        for change in changes {
-            let (key, value) = change?;
-            bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
-            batch.push((key, value));
-            if bytes >= BATCH_BYTES {
-                write(&batch)?;
-                (batch, bytes) = (Vec::new(), 0);
-            }
-        }
-        write(&batch)
+        changes.try_for_each(|change| {
+            let written = match change? {
+                (key, Some(value)) => self.0.insert(&*key, &*value),
+                (key, None) => self.0.remove(&*key),
+            };
+            written.map(drop).map_err(convert_sled_error("write"))
+        })
     }
 }
 

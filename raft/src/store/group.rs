@@ -312,7 +312,7 @@ fn load_rows(
     state: &AppliedState,
 ) -> Result<(), StoreError> {
     let mut found = AppliedState::default();
-    tree.write_in_batches(rows.map(|row| {
+    tree.write_each(rows.map(|row| {
         let KeyValue { key, value } = row?;
         update_hash_and_count(&mut found, &key, None, Some(&value));
         Ok((key, Some(value)))

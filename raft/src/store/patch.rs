@@ -46,11 +46,11 @@ impl SnapshotPatch {
             }
         });
         let changes = find_changes(tree.range(GROUP_KEYS), rows);
-        patch.write_in_batches(changes.map(|change| change.map(encode_change)))?;
+        patch.write_each(changes.map(|change| change.map(encode_change)))?;
         check_sums(&found, state)?;
         engine.flush_durably()?;
         let commit = encode_change((STATE_KEY.into(), Some(state.encode().into())));
-        patch.write_in_batches(std::iter::once(Ok(commit)))?;
+        patch.write_each(std::iter::once(Ok(commit)))?;
         engine.flush_durably()?;
         Ok(Self(patch))
     }
@@ -76,7 +76,7 @@ impl SnapshotPatch {
         engine: &StateDatabase,
         tree: &DatabaseTree,
     ) -> Result<(), StoreError> {
-        tree.write_in_batches(self.read_changes((Bound::Unbounded, Bound::Unbounded)))?;
+        tree.write_each(self.read_changes((Bound::Unbounded, Bound::Unbounded)))?;
         engine.flush_durably()
     }
 

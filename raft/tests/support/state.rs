@@ -1,6 +1,7 @@
 //! A small state machine, and a group that is opened as a node opens it.
 
 use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -199,4 +200,19 @@ pub fn copy(from: &Path, to: &Path) {
             false => drop(std::fs::copy(entry.path(), target).unwrap()),
         }
     }
+}
+
+/// Streams a snapshot to another node and installs it there.
+pub async fn send(snapshot: &Snapshot, to: &mut Node) {
+    let mut receiver = to.machine.receive_snapshot(snapshot.snapshot.length).unwrap();
+    let (mut reader, mut buffer) = (snapshot.snapshot.reader(), vec![0; 777]);
+    loop {
+        let read = reader.read(&mut buffer).unwrap();
+        if read == 0 {
+            break;
+        }
+        receiver.write(&buffer[..read]).unwrap();
+    }
+    let file = receiver.finish(snapshot.snapshot.sha256).unwrap();
+    to.machine.install_snapshot(&snapshot.meta, file).await.unwrap();
 }

@@ -101,7 +101,7 @@ fn a_kill_leaves_the_old_state_before_the_commit_and_the_new_one_after_it() {
     for merged_rows in [0, 1, 70, usize::MAX] {
         let merge_some = |engine: &StateDatabase| {
             let changes = commit(engine).read_changes((Bound::Unbounded, Bound::Unbounded));
-            engine.open_tree(TREE).unwrap().write_in_batches(changes.take(merged_rows)).unwrap();
+            engine.open_tree(TREE).unwrap().write_each(changes.take(merged_rows)).unwrap();
         };
         assert_eq!(restart_after(merge_some, &old), new, "{merged_rows} rows were merged");
     }
