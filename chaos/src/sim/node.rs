@@ -319,7 +319,7 @@ impl SimNode {
 
     /// Cuts the node off. Nothing that it does from now on reaches its disk or another process.
     pub fn cut_all_io(&self) {
-        self.links.remove_listener(self.plan.edge_address);
+        self.links.crash_listener(self.plan.edge_address);
         self.links.node_network().crash(self.plan.peer_address);
         self.disk.cut_power_at(0);
     }
@@ -336,7 +336,7 @@ impl SimNode {
     /// # Errors
     /// [`SimError`] if the lost data can't be removed.
     pub async fn cut_power(&mut self, rows: DataLoss, seed: u64) -> Result<(), SimError> {
-        self.links.remove_listener(self.plan.edge_address);
+        self.links.crash_listener(self.plan.edge_address);
         self.links.node_network().crash(self.plan.peer_address);
         self.disk = match rows {
             DataLoss::Everything => {
@@ -365,7 +365,6 @@ impl SimNode {
     pub async fn stop(&mut self) {
         self.links.remove_listener(self.plan.edge_address);
         if let Some(RunningNode { core, tasks }) = self.running.take() {
-            tasks.child("wires").shutdown(SHUTDOWN_TIMEOUT).await;
             core.stop(Duration::from_secs(3)).await;
             tasks.shutdown(SHUTDOWN_TIMEOUT).await;
         }

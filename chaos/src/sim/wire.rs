@@ -80,6 +80,14 @@ impl SimLinks {
         lock(&self.0.listeners).remove(&address);
     }
 
+    /// Breaks the connections of a node that has lost its power, and refuses new ones. Its tasks may need seconds to
+    /// end, and must answer nobody meanwhile.
+    pub fn crash_listener(&self, address: SocketAddr) {
+        if let Some(listener) = lock(&self.0.listeners).remove(&address) {
+            listener.tasks.cancellation_token().cancel();
+        }
+    }
+
     /// Sets the faults of all links from now on.
     pub fn set_link_faults(&self, faults: LinkFaults) {
         *lock(&self.0.weather) = faults;
