@@ -41,7 +41,11 @@ impl EarlyRefusal {
     }
 
     /// Returns the refusal if the request finds no room. A large body must be drained, so its route refuses it.
-    pub(crate) fn refuse(&self, head: &Parts, standing: ClientStanding) -> Option<Response<Body>> {
+    pub(crate) fn refuse_excess(
+        &self,
+        head: &Parts,
+        standing: ClientStanding,
+    ) -> Option<Response<Body>> {
         let is_asked = |operation: &Operation| {
             head.uri.path() == operation.path() && head.method == operation.method()
         };

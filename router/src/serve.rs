@@ -67,7 +67,8 @@ impl PortRoutes {
         standing: ClientStanding,
     ) -> Response<Body> {
         let (head, body) = request.into_parts();
-        let refusal = self.early_refusal.as_ref().and_then(|early| early.refuse(&head, standing));
+        let refusal =
+            self.early_refusal.as_ref().and_then(|early| early.refuse_excess(&head, standing));
         if let Some(refusal) = refusal {
             // Answers of nodes that are ready go out first.
             yield_now().await;

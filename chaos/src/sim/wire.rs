@@ -81,7 +81,7 @@ impl SimLinks {
     }
 
     /// Breaks the connections of a node that has lost its power, and refuses new ones. Its tasks may need seconds to
-    /// end, and must answer nobody meanwhile.
+    /// end, and must answer no router meanwhile.
     pub fn crash_listener(&self, address: SocketAddr) {
         if let Some(listener) = lock(&self.0.listeners).remove(&address) {
             listener.tasks.cancellation_token().cancel();

@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use proptest::prelude::*;
 
@@ -128,15 +127,13 @@ fn a_reader_sees_one_state_or_the_other_and_never_a_mix() {
     let states = [(0, 900, "a"), (300, 1100, "b"), (0, 2500, "c")]
         .map(|(from, to, edition)| numbered_rows(from, to, edition));
     install(&group, &states[0]);
-    let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        scope.spawn(|| {
-            while !is_done.load(Ordering::Relaxed) {
-                assert!(states.contains(&read_all(&group)));
-            }
-        });
-        [1, 0, 1, 0, 2].repeat(4).into_iter().for_each(|at| install(&group, &states[at]));
-        is_done.store(true, Ordering::Relaxed);
+        let install_all =
+            || [1, 0, 1, 0, 2].repeat(4).into_iter().for_each(|at| install(&group, &states[at]));
+        let installer = scope.spawn(install_all);
+        while !installer.is_finished() {
+            assert!(states.contains(&read_all(&group)));
+        }
     });
 }
 
