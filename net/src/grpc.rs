@@ -26,6 +26,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::TlsCredentials;
 use crate::certificates::ConnectionGuard;
+use crate::gathered_writes::GatheredWrites;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::resolve::dial_any;
 use crate::supervisor::TaskSupervisor;
@@ -65,7 +66,7 @@ pub struct PeerInfo {
 
 /// A connection whose peer has proved its identity. It is cut when the peer's certificate is revoked.
 pub struct VerifiedConnection {
-    stream: TlsStream<TcpStream>,
+    stream: GatheredWrites<TlsStream<TcpStream>>,
     peer: PeerInfo,
     _guard: Arc<ConnectionGuard>,
 }
@@ -81,7 +82,7 @@ impl VerifiedConnection {
         let socket = std::net::TcpStream::from(tcp.as_fd().try_clone_to_owned()?);
         let guard = verifier
             .guard_connection(chain, move || drop(socket.shutdown(std::net::Shutdown::Both)));
-        Ok(Self { stream, peer, _guard: guard })
+        Ok(Self { stream: GatheredWrites::new(stream), peer, _guard: guard })
     }
 
     /// Returns the peer.

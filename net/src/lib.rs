@@ -14,6 +14,7 @@ mod dispatch;
 pub mod error;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
+mod gathered_writes;
 pub mod grpc;
 pub mod handler;
 pub mod identity;
