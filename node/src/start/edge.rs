@@ -51,6 +51,12 @@ async fn check_role(own: Arc<ProcessIdentity>, request: Request, next: Next) -> 
     .into_http()
 }
 
+fn configure_server() -> Server {
+    Server::builder()
+        .http2_max_header_list_size(HEADER_BYTES_MAX)
+        .http2_keepalive_interval(Some(ROUTER_PING_INTERVAL))
+}
+
 pub(super) fn serve_edge(
     certificates: &ProcessCertificates,
     listener: TcpListener,
@@ -75,10 +81,7 @@ pub(super) fn serve_edge(
     let (routes, stop) =
         (Routes::from(routes.into_axum_router().layer(check)), tasks.cancellation_token());
     tasks.spawn("edge", async move {
-        let server = Server::builder()
-            .http2_max_header_list_size(HEADER_BYTES_MAX)
-            .http2_keepalive_interval(Some(ROUTER_PING_INTERVAL))
-            .add_routes(routes);
+        let server = configure_server().add_routes(routes);
         let stopped = stop.cancelled_owned();
         if let Err(error) = server.serve_with_incoming_shutdown(connections, stopped).await {
             tracing::error!(%error, "the port for routers ended");
@@ -89,7 +92,26 @@ pub(super) fn serve_edge(
 
 #[cfg(test)]
 mod tests {
+    use futures::stream::{self, StreamExt as _};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_connection_of_a_router_that_vanished_is_closed() {
+        let (mut router, accepted) = tokio::io::duplex(4096);
+        let connections = stream::iter([std::io::Result::Ok(accepted)]).chain(stream::pending());
+        let server = configure_server().add_routes(Routes::default());
+        // The preface of HTTP/2 and empty settings are the router's last words.
+        router.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+        let (began, mut frames) = (tokio::time::Instant::now(), Vec::new());
+        let closed = tokio::time::timeout(Duration::from_secs(60), router.read_to_end(&mut frames));
+        tokio::select! {
+            closed = closed => assert!(closed.is_ok(), "the connection is still open"),
+            ended = server.serve_with_incoming(connections) => panic!("{ended:?}"),
+        }
+        assert!(began.elapsed() > ROUTER_PING_INTERVAL, "it was closed before any ping");
+    }
 
     #[test]
     fn each_role_reaches_only_its_own_services() {

@@ -1,9 +1,37 @@
 //! Rules that a version of the log adds.
 
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::UsersCommand;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_raft::store::error::StoreError;
 use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+use ring::rand::SystemRandom;
 
-use crate::users::testing::{UsersReplica, test_event, test_user_key};
+use crate::users::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
+
+/// Builds a command of a newer release. Only its sealed body shows that: it holds a change with the number 15.
+fn build_unknown_sealed_change(group: &UsersReplica) -> Vec<u8> {
+    let (user, events) = (test_user_key("max"), [test_event("e", "318", "dislike")]);
+    let known = group.builder.record_instructions(&group.reader(), &user, &events, NOW.into());
+    let mut command = UsersCommand::decode(unpin_bytes(known.unwrap())).unwrap();
+    let Some(Change::Person(change)) = &mut command.change else { panic!("{command:?}") };
+    let key = group.cipher.unwrap_data_key(&user, change.key.as_ref().unwrap()).unwrap();
+    let context = group.cipher.body_context(&user);
+    change.body = Some(key.seal_body(&SystemRandom::new(), &context, &[15 << 3 | 2, 0]).unwrap());
+    command.encode_to_vec()
+}
+
+#[test]
+fn an_unknown_sealed_change_halts_a_replica_once_all_members_would_agree() {
+    for (version, halts) in [(LogVersion::SECOND, false), (LogVersion::THIRD, true)] {
+        let mut group = UsersReplica::new();
+        group.log_version = version;
+        let applied = group.try_apply(&build_unknown_sealed_change(&group));
+        assert_eq!(matches!(applied, Err(StoreError::Halted { .. })), halts, "{applied:?}");
+        assert!(group.read_user("max").is_none(), "{version}");
+    }
+}
 
 #[test]
 fn a_dislike_blocks_its_item_only_once_all_members_would_agree() {
