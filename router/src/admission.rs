@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::fairness::ClientStanding;
+use crate::waiting_line::WaitingLine;
 
 /// The fewest answers in a window. A window also lasts at least [`WINDOW_DURATION_MIN`].
 const WINDOW_SAMPLES_MIN: usize = 50;
@@ -38,6 +39,10 @@ const BASELINE_GROWTH_MAX: f64 = 1.03;
 const BUSY_WINDOWS_MAX: u32 = 100;
 /// The lowest limit. A router that admits no requests could not measure any latency.
 const LIMIT_MIN: usize = 2;
+/// Up to this limit, one step changes the latency of saturated nodes by more than the noise of a window.
+const SMALL_LIMIT_MAX: usize = 6;
+/// The number of busy windows for which a limit that fell to the lowest stays there. Each try of more slows requests.
+const REST_WINDOWS: u32 = 20;
 /// Beside a dominant client, the others may exceed the limit by this many requests.
 const OUTNUMBERED_ALLOWANCE: usize = 16;
 /// The limit at the start, and for bursts.
@@ -58,6 +63,7 @@ pub(crate) struct AdaptiveLimiter {
     window: Mutex<LatencyWindow>,
     /// The time at which the credit for bursts is full again.
     credit_full_at: Mutex<Instant>,
+    line: WaitingLine<FreedPlace>,
 }
 
 #[derive(Debug)]
@@ -72,11 +78,19 @@ struct LatencyWindow {
     busy_windows: u32,
     /// The limit to restore after a probe.
     limit_after_probe: Option<usize>,
+    /// The limit and the median of the last window.
+    last: Option<(usize, Duration)>,
+    /// The number of busy windows that must pass before the limit may rise.
+    rest_windows: u32,
 }
 
 /// The permit of an admitted request. Dropping it frees its place.
 #[derive(Debug)]
 pub(crate) struct AdmissionPermit(Arc<AdaptiveLimiter>);
+
+/// The place of a request that has ended. It counts as taken until it is dropped, so it is kept for one that waits.
+#[derive(Debug)]
+struct FreedPlace(Arc<AdaptiveLimiter>);
 
 impl AdaptiveLimiter {
     /// Creates a limiter. Its limit never exceeds `max`.
@@ -88,6 +102,8 @@ impl AdaptiveLimiter {
             baseline_latency: None,
             busy_windows: 0,
             limit_after_probe: None,
+            last: None,
+            rest_windows: 0,
         };
         Arc::new(Self {
             in_flight: AtomicUsize::new(0),
@@ -95,6 +111,7 @@ impl AdaptiveLimiter {
             max,
             window: Mutex::new(window),
             credit_full_at: Mutex::new(Instant::now()),
+            line: WaitingLine::new(),
         })
     }
 
@@ -134,6 +151,11 @@ impl AdaptiveLimiter {
         limit.max(LIMIT_INITIAL.min(self.max))
     }
 
+    /// Waits a moment for a request to end. Returns true if its place has just become free.
+    pub(crate) async fn wait_for_room(&self) -> bool {
+        self.line.wait().await.is_some()
+    }
+
     /// The current limit.
     pub(crate) fn limit(&self) -> usize {
         self.limit.load(Ordering::Acquire)
@@ -168,6 +190,7 @@ impl LatencyWindow {
 
     fn next_limit(&mut self, now: Duration, peak: usize, limit: usize) -> usize {
         let baseline = *self.baseline_latency.get_or_insert(now);
+        let last = self.last.replace((limit, now));
         if let Some(back_to) = self.limit_after_probe.take() {
             self.baseline_latency = Some(baseline.min(now));
             return back_to;
@@ -185,16 +208,34 @@ impl LatencyWindow {
         }
         self.busy_windows += 1;
         self.baseline_latency = Some(baseline.min(now));
-        let next = match is_slow {
-            true => scale_limit(limit, DECREASE_FACTOR),
-            false => limit + (limit / 16).max(1),
-        };
+        let is_queue = is_slow || last.is_some_and(|last| follows_limit(last, (limit, now)));
+        let next = self.step_limit(limit, is_queue);
         if self.busy_windows < BUSY_WINDOWS_MAX {
             return next;
         }
         (self.busy_windows, self.limit_after_probe) = (0, Some(next));
         limit / 2
     }
+
+    fn step_limit(&mut self, limit: usize, is_queue: bool) -> usize {
+        if is_queue {
+            let next = scale_limit(limit, DECREASE_FACTOR);
+            self.rest_windows = if next <= LIMIT_MIN { REST_WINDOWS } else { 0 };
+            return next;
+        }
+        let is_resting = self.rest_windows > 0;
+        self.rest_windows = self.rest_windows.saturating_sub(1);
+        if is_resting { limit } else { limit + (limit / 16).max(1) }
+    }
+}
+
+/// Returns true if the higher of two small limits added more to the latency than to the throughput. This finds a queue
+/// that the baseline hides: quiet nodes have cold caches, so they answer more slowly than busy ones.
+fn follows_limit(one: (usize, Duration), other: (usize, Duration)) -> bool {
+    let ((low, at_low), (high, at_high)) = (one.min(other), one.max(other));
+    let ratio = at_high.div_duration_f64(at_low);
+    // The throughput is the limit divided by the latency.
+    low < high && high <= SMALL_LIMIT_MAX && ratio * ratio > high as f64 / low as f64
 }
 
 #[allow(
@@ -214,6 +255,15 @@ fn median_latency(latencies: &mut [Duration]) -> Duration {
 }
 
 impl Drop for AdmissionPermit {
+    fn drop(&mut self) {
+        let place = FreedPlace(Arc::clone(&self.0));
+        if self.0.in_flight.load(Ordering::Acquire) <= self.0.limit() {
+            self.0.line.offer(place);
+        }
+    }
+}
+
+impl Drop for FreedPlace {
     fn drop(&mut self) {
         self.0.in_flight.fetch_sub(1, Ordering::AcqRel);
     }
@@ -251,6 +301,40 @@ mod tests {
             settle(&limiter, cores, cores / 2);
             let limit = settle(&limiter, cores, 5 * cores);
             assert!(limit >= cores && limit <= cores * 2, "{cores} at once, but {limit} let in");
+        }
+    }
+
+    #[test]
+    fn a_small_limit_stays_where_more_would_only_wait() {
+        for cores in [1, 2, 4] {
+            let limiter = AdaptiveLimiter::new(1024);
+            limiter.limit.store(SMALL_LIMIT_MAX, Ordering::Release);
+            // Quiet nodes were slower, so the baseline alone would allow a queue.
+            limiter.window.lock().unwrap().baseline_latency = Some(ms(8));
+            assert_eq!(settle(&limiter, cores, 500), cores.max(LIMIT_MIN), "{cores} at once");
+        }
+    }
+
+    #[test]
+    fn the_lowest_limit_rises_again_when_the_nodes_can_take_more() {
+        let limiter = AdaptiveLimiter::new(1024);
+        settle(&limiter, 1, 500);
+        assert!(settle(&limiter, 32, 500) >= 32);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_freed_place_is_kept_for_a_waiting_request_unless_the_limit_fell() {
+        for (limit, is_kept) in [(2, true), (1, false)] {
+            let limiter = AdaptiveLimiter::new(2);
+            let (first, _second) = (limiter.try_acquire(Equal), limiter.try_acquire(Equal));
+            limiter.limit.store(limit, Ordering::Release);
+            let end_first = async {
+                drop(first);
+                limiter.in_flight.load(Ordering::Acquire)
+            };
+            let (has_room, taken) = tokio::join!(biased; limiter.wait_for_room(), end_first);
+            assert_eq!((has_room, taken), (is_kept, 1 + usize::from(is_kept)));
+            assert_eq!(limiter.in_flight.load(Ordering::Acquire), 1);
         }
     }
 

@@ -41,7 +41,7 @@ impl EarlyRefusal {
     }
 
     /// Returns the refusal if the request finds no room. A large body must be drained, so its route refuses it.
-    pub(crate) fn refuse_excess(
+    pub(crate) async fn refuse_excess(
         &self,
         head: &Parts,
         standing: ClientStanding,
@@ -50,7 +50,7 @@ impl EarlyRefusal {
             head.uri.path() == operation.path() && head.method == operation.method()
         };
         let operation = LIMITED_OPERATIONS.into_iter().find(is_asked)?;
-        if !has_small_body(head) || self.state.has_room(operation, standing) {
+        if !has_small_body(head) || self.state.wait_for_room(operation, standing).await {
             return None;
         }
         self.state.metrics.shed.inc();

@@ -50,6 +50,7 @@ mod topology;
 mod unread_answers;
 mod upload;
 mod upstream;
+mod waiting_line;
 
 pub use bootstrap::{RouterResources, StartError};
 pub use certificates::RouterCertificates;

@@ -67,9 +67,9 @@ impl PortRoutes {
         standing: ClientStanding,
     ) -> Response<Body> {
         let (head, body) = request.into_parts();
-        let refusal =
-            self.early_refusal.as_ref().and_then(|early| early.refuse_excess(&head, standing));
-        if let Some(refusal) = refusal {
+        if let Some(early) = &self.early_refusal
+            && let Some(refusal) = early.refuse_excess(&head, standing).await
+        {
             // Answers of nodes that are ready go out first.
             yield_now().await;
             return refusal;

@@ -144,10 +144,28 @@ impl RouterState {
     }
 
     /// Returns true if a request would get a place at the nodes now.
-    pub(crate) fn has_room(&self, operation: Operation, standing: ClientStanding) -> bool {
+    fn has_room(&self, operation: Operation, standing: ClientStanding) -> bool {
         let limiter = self.find_limiter(operation);
         self.request_permits.available_permits() > 0
             && limiter.is_none_or(|limiter| limiter.has_room(standing))
+    }
+
+    /// Waits a moment if only the adaptive limit keeps a request out. Returns true if there is room then. While one
+    /// client dominates, nobody waits: the others have their allowance.
+    pub(crate) async fn wait_for_room(
+        &self,
+        operation: Operation,
+        standing: ClientStanding,
+    ) -> bool {
+        if self.has_room(operation, standing) {
+            return true;
+        }
+        let may_wait =
+            standing == ClientStanding::Equal && self.request_permits.available_permits() > 0;
+        match self.find_limiter(operation) {
+            Some(limiter) if may_wait => limiter.wait_for_room().await,
+            _ => false,
+        }
     }
 
     fn find_limiter(&self, operation: Operation) -> Option<&Arc<AdaptiveLimiter>> {

@@ -6,5 +6,6 @@ mod connections;
 mod fake_node;
 mod grpc;
 mod http;
+mod load;
 mod old_nodes;
 mod places;

@@ -196,7 +196,11 @@ fn plan_attempts(
     attempts
 }
 
-fn pick_nodes(view: &ClusterView, target: &RouteTarget, wanted: usize) -> Vec<Arc<UpstreamNode>> {
+pub(crate) fn pick_nodes(
+    view: &ClusterView,
+    target: &RouteTarget,
+    wanted: usize,
+) -> Vec<Arc<UpstreamNode>> {
     let up =
         view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
     let (draining, mut living): (Vec<_>, Vec<_>) = up.partition(|node| node.health.is_draining());
