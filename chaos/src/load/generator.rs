@@ -1,6 +1,7 @@
 //! Asks for slates, at fixed times or without a pause, and measures the answers.
 
 use std::io;
+use std::process::Command;
 use std::time::Duration;
 
 use bailiwick::client::{ApiClient, ClientError, RawResponse};
@@ -27,6 +28,17 @@ pub(super) struct LoadResult {
     /// The statuses of other answers, and the errors of connections.
     pub(super) errors: Vec<String>,
     took: Duration,
+}
+
+/// Lets this process go before all others on its core, and returns a note for the report. Latency counts from the time
+/// at which a request is due. So a generator that waits for its core would blame the cluster, and then send a burst.
+pub(super) fn raise_priority() -> String {
+    let own = std::process::id().to_string();
+    let args = ["--all-tasks", "--reset-on-fork", "--fifo", "--pid", "1", &own];
+    match Command::new("chrt").args(args).output().is_ok_and(|output| output.status.success()) {
+        true => "the load generator has real-time priority".to_owned(),
+        false => "the load generator may be late: real-time priority needs root".to_owned(),
+    }
 }
 
 async fn send_request(client: &ApiClient, body: &Bytes) -> Result<RawResponse, ClientError> {

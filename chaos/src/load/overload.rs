@@ -6,7 +6,9 @@ use std::time::Duration;
 use bailiwick_tests::wait::percentile;
 
 use super::cluster::PinnedCluster;
-use super::generator::{LoadResult, duration_to_ms, run_closed_loop, run_open_loop};
+use super::generator::{
+    LoadResult, duration_to_ms, raise_priority, run_closed_loop, run_open_loop,
+};
 use crate::ChaosError;
 use crate::report::ScenarioReport;
 
@@ -46,6 +48,7 @@ pub struct OverloadArgs {
 pub async fn run(args: &OverloadArgs) -> Result<ScenarioReport, ChaosError> {
     let mut run = ScenarioReport::new("overload", 0);
     let cluster = PinnedCluster::start(&mut run).await?;
+    run.notes.push(raise_priority());
     let client = cluster.user().client_at("eu");
     run_closed_loop(&client, CLIENT_COUNT, WARMUP_TIME).await;
     let single = run_closed_loop(&client, 1, MEASURE_TIME).await;
