@@ -12,6 +12,7 @@ pub mod clock;
 pub mod config_file;
 mod dispatch;
 pub mod error;
+pub mod folder;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod gathered_writes;

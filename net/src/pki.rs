@@ -9,7 +9,6 @@
 //! <dir>/eu/receipt.key                 for the domain's own nodes
 //! ```
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -209,7 +208,7 @@ fn check_bundle(trust: &Path, cluster: &ClusterName, domain: &DomainId) -> Resul
 }
 
 fn create_folder(path: &Path) -> Result<(), FileError> {
-    fs::create_dir_all(path).map_err(FileError::io("create", path))
+    crate::folder::create(path).map_err(FileError::io("create", path))
 }
 
 fn new_receipt_key() -> Result<(SecretBytes, [u8; 32]), PkiError> {

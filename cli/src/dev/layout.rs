@@ -3,6 +3,8 @@
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use bailiwick_net::folder;
+
 use super::error::DevError;
 
 /// The lock on a state. Dropping it lets another process use the state.
@@ -100,7 +102,7 @@ impl StateLayout {
     /// # Errors
     /// [`DevError::StateInUse`] if another process has the lock.
     pub fn lock_state(&self) -> Result<StateLock, DevError> {
-        fs::create_dir_all(&self.root).map_err(DevError::io_error("create", &self.root))?;
+        folder::create(&self.root).map_err(DevError::io_error("create", &self.root))?;
         let folder = File::open(&self.root).map_err(DevError::io_error("open", &self.root))?;
         let holder = self.root.join("lock.pid");
         // Some file systems have no locks. There the state can be used without one.

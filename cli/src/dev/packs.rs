@@ -3,6 +3,7 @@
 use std::fs;
 
 use bailiwick_core::policy::{PackFile, PackSet};
+use bailiwick_net::folder;
 
 use super::{DevError, StateLayout};
 
@@ -20,15 +21,14 @@ pub(super) fn write_packs(layout: &StateLayout) -> Result<(), DevError> {
     let dir = layout.policies_dir();
     let copies =
         layout.root().join(format!("replaced-policies/{}", jiff::Timestamp::now().as_second()));
-    fs::create_dir_all(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
     for (name, text) in TEXTS {
         let path = dir.join(name);
         if let Ok(found) = fs::read(&path) {
             if found == text.as_bytes() {
                 continue;
             }
-            let copied =
-                fs::create_dir_all(&copies).and_then(|()| fs::write(copies.join(name), found));
+            let copied = folder::create(&copies).and_then(|()| fs::write(copies.join(name), found));
             copied.map_err(DevError::io_error("write", &copies))?;
         }
         fs::write(&path, text).map_err(DevError::io_error("write", &path))?;

@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionId};
+use bailiwick_net::folder;
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::crypto::{SecretKey, keys};
@@ -128,8 +129,7 @@ pub(super) fn prepare_cluster(
 ) -> Result<ClusterPlan, DevError> {
     check_netns(&args.places)?;
     DevTokenMinter::open(layout)?;
-    fs::create_dir_all(layout.pki_dir())
-        .map_err(DevError::io_error("create", &layout.pki_dir()))?;
+    folder::create(&layout.pki_dir()).map_err(DevError::io_error("create", &layout.pki_dir()))?;
     if !layout.cluster_key_file().exists() {
         keys::create_cluster_secret(&layout.cluster_key_file())?;
     }
@@ -264,7 +264,7 @@ fn plan_node(
 ) -> Result<NodePlan, DevError> {
     let name = format!("{region}-{number}");
     let dir = layout.node_dir(&name);
-    fs::create_dir_all(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
     issue_certificate(layout, domain, region, ProcessRole::Node, &name, &dir.join("identity"))?;
     Ok(NodePlan {
         name,
@@ -288,7 +288,7 @@ fn plan_router(
     ports: &mut PortAllocator<'_>,
 ) -> Result<RouterPlan, DevError> {
     let dir = layout.router_dir(domain);
-    fs::create_dir_all(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
     let region = format!("{domain}-edge");
     issue_certificate(
         layout,

@@ -5,6 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bailiwick_net::folder;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::atomic_file::sync_parent;
 use sha2::{Digest as _, Sha256};
@@ -72,7 +73,7 @@ impl BlobStore {
     /// # Errors
     /// [`StoreError::Io`].
     pub fn open(path: &Path, extension: &'static str) -> Result<Self, StoreError> {
-        fs::create_dir_all(path).map_err(StoreError::io("create", path))?;
+        folder::create(path).map_err(StoreError::io("create", path))?;
         for file in list_files(path)? {
             if UNFINISHED_EXTENSIONS.iter().any(|extension| has_extension(&file, extension)) {
                 fs::remove_file(&file).map_err(StoreError::io("remove", &file))?;

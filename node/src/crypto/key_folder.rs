@@ -1,11 +1,10 @@
 //! The keys directory of a node, as keys come into it and go on to new nodes.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::fs;
 use std::path::PathBuf;
 
-use bailiwick_net::secret;
+use bailiwick_net::{folder, secret};
 use bailiwick_proto::edge::{EpochKey, NodeSecrets};
 use ring::rand::SystemRandom;
 
@@ -131,8 +130,7 @@ impl KeyFolder {
     /// # Errors
     /// As [`KeyFolder::add_epoch`].
     pub async fn import_secrets(&self, secrets: &NodeSecrets) -> Result<(), SealError> {
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.dir);
-        created.map_err(SealError::io("create", &self.dir))?;
+        folder::create_private(&self.dir).map_err(SealError::io("create", &self.dir))?;
         for (path, key) in [
             (self.dir.join(ROW_KEY_FILE), &secrets.row_key),
             (self.dir.join(RECEIPT_KEY_FILE), &secrets.receipt_key),

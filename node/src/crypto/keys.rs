@@ -10,11 +10,12 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use bailiwick_net::folder;
 use ring::rand::SystemRandom;
 use ring::signature::KeyPair as _;
 use zeroize::Zeroizing;
@@ -53,8 +54,7 @@ pub fn create_domain_keys(dir: &Path) -> Result<[u8; 32], SealError> {
 /// # Errors
 /// As [`create_domain_keys`].
 pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32], SealError> {
-    let mut builder = DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(dir).map_err(SealError::io("create", dir))?;
+    folder::create_private(dir).map_err(SealError::io("create", dir))?;
     let entropy = SystemRandom::new();
     let public = receipt_public_key(seed)?;
     write_new_key(
@@ -65,7 +65,6 @@ pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32]
     write_new_key(&dir.join(RECEIPT_KEY_FILE), seed.expose_secret())?;
     write_new_key(&dir.join(RECEIPT_PUBLIC_KEY_FILE), &public)?;
     sync_dir(dir)?;
-    sync_dir(&dir.join(".."))?;
     Ok(public)
 }
 

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_net::folder;
 use bailiwick_proto::store::DecisionRecord;
 use tokio::sync::mpsc;
 
@@ -62,9 +63,9 @@ impl LogFileName {
 impl DecisionLogWriter {
     pub(super) fn open(dir: &Path) -> Result<Self, ChainError> {
         let failed = ChainError::io(dir);
-        fs::create_dir_all(dir).map_err(&failed)?;
-        // An earlier process may have been killed before the names of the folder and its files were durable.
-        dir.ancestors().take(2).try_for_each(sync_dir).map_err(&failed)?;
+        folder::create(dir).map_err(&failed)?;
+        // An earlier process may have been killed before the names of its files were durable.
+        sync_dir(dir).map_err(&failed)?;
         let mut writer = Self {
             dir: dir.to_owned(),
             last_hash: ChainHash::default(),

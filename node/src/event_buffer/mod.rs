@@ -14,14 +14,15 @@ mod index;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
+use bailiwick_net::folder;
 use futures::future::BoxFuture;
 
 pub use batch::BufferedBatch;
@@ -96,10 +97,7 @@ impl EventBuffer {
         bounds: BufferBounds,
         offload: BlockingExecutor,
     ) -> Result<Self, BufferError> {
-        let mut builder = DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(dir).map_err(BufferError::io("create", dir))?;
-        // A power cut must not lose the folder with its acknowledged events.
-        sync_dir(&dir.join(".."))?;
+        folder::create_private(dir).map_err(BufferError::io("create", dir))?;
         let buffer = Self {
             dir: dir.to_owned(),
             bounds,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
+use bailiwick_net::folder;
 use bailiwick_net::token::TokenVerifier;
 use bailiwick_net::{Mesh, ProcessIdentity, TaskSupervisor};
 use bailiwick_proto::address::HostAddress;
@@ -18,6 +19,7 @@ use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
 use bailiwick_raft::store::data_dir::set_member_aside;
+use bailiwick_raft::store::error::StoreError;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Raft};
@@ -287,6 +289,7 @@ impl StartContext<'_> {
             .map(|id| (id.clone(), Self::build_state_machine(derived, &id)))
             .collect();
         let opened = offload.call(move || {
+            folder::create(&path).map_err(StoreError::io("create", &path))?;
             let dir = DataDir::open(&path, &cluster, &name)?;
             let log = WriteAheadLog::open(device, &dir.log_path(), dir.id(), log_options)?;
             let cache_bytes = cache.unwrap_or(StoreOptions::default().cache_bytes);

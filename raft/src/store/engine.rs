@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::atomic_file::sync_parent;
 use super::error::StoreError;
 use super::rows::KeyValue;
 use super::view::{KeyRange, RowChange};
@@ -109,6 +110,8 @@ impl StateDatabase {
             opened => opened,
         };
         let db = opened.map_err(convert_sled_error("open"))?;
+        // sled does not make the names of its files durable.
+        sync_parent(&file_path)?;
         let file = File::open(&file_path).map_err(StoreError::io("open", &file_path))?;
         Ok(Self { db, file, path: file_path })
     }

@@ -3,6 +3,7 @@
 use std::fs;
 
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
+use bailiwick_net::folder;
 
 use super::StaffMember;
 use crate::dev::plan::parse_domain_id;
@@ -23,7 +24,7 @@ pub(in crate::dev) fn write_owners(
         }
         return Ok(());
     }
-    fs::create_dir_all(layout.staff_dir())
+    folder::create(&layout.staff_dir())
         .map_err(DevError::io_error("create", &layout.staff_dir()))?;
     let mut owners = OwnersFile::default();
     for person in StaffMember::ALL {

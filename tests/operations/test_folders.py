@@ -1,0 +1,33 @@
+"""A power cut must not lose a folder whose files were synced."""
+
+import re
+import tempfile
+import unittest
+from pathlib import Path
+
+from harness import PROGRAM, Process, eventually
+
+CREATED = re.compile(r'mkdir(?:at)?\((?:AT_FDCWD[^,]*, )?"([^"]+)"')
+SYNCED = re.compile(r"fsync\(\d+<([^>]+)>")
+
+
+class Folders(unittest.TestCase):
+    def test_the_name_of_every_new_folder_is_synced(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        trace = ["strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--successful-only"]
+        trace += ["--decode-fds", "--trace=/^mkdir,fsync", "--output", root / "calls"]
+        command = [PROGRAM, "dev", "--data", "none", "--dir", root / "new/state"]
+        dev = Process([*trace, *command], root / "log")
+        try:
+            eventually(lambda: "more tokens" in dev.log.read_text())
+        finally:
+            dev.stop()
+        created, unsynced = set(), set()
+        for line in (root / "calls").read_text().splitlines():
+            if found := CREATED.search(line):
+                created.add(Path(found[1]))
+                unsynced.add(Path(found[1]))
+            elif found := SYNCED.search(line):
+                unsynced -= {folder for folder in unsynced if folder.parent == Path(found[1])}
+        self.assertLessEqual({"buffer", "keys", "identity"}, {folder.name for folder in created})
+        self.assertEqual(unsynced, set())
