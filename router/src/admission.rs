@@ -41,7 +41,7 @@ const BUSY_WINDOWS_MAX: u32 = 100;
 const LIMIT_MIN: usize = 2;
 /// Up to this limit, one step changes the latency of saturated nodes by more than the noise of a window.
 const SMALL_LIMIT_MAX: usize = 6;
-/// The number of busy windows for which a limit that fell to the lowest stays there. Each try of more slows requests.
+/// The number of busy windows for which a small limit stays at its best. Each try of another costs time or work.
 const REST_WINDOWS: u32 = 20;
 /// Beside a dominant client, the others may exceed the limit by this many requests.
 const OUTNUMBERED_ALLOWANCE: usize = 16;
@@ -209,7 +209,7 @@ impl LatencyWindow {
         self.busy_windows += 1;
         self.baseline_latency = Some(baseline.min(now));
         let is_queue = is_slow || last.is_some_and(|last| follows_limit(last, (limit, now)));
-        let next = self.step_limit(limit, is_queue);
+        let next = self.step_limit(limit, is_queue, last.is_some_and(|(last, _)| last > limit));
         if self.busy_windows < BUSY_WINDOWS_MAX {
             return next;
         }
@@ -217,15 +217,20 @@ impl LatencyWindow {
         limit / 2
     }
 
-    fn step_limit(&mut self, limit: usize, is_queue: bool) -> usize {
+    fn step_limit(&mut self, limit: usize, is_queue: bool, has_fallen: bool) -> usize {
         if is_queue {
-            let next = scale_limit(limit, DECREASE_FACTOR);
-            self.rest_windows = if next <= LIMIT_MIN { REST_WINDOWS } else { 0 };
-            return next;
+            self.rest_windows = if limit <= LIMIT_MIN { REST_WINDOWS } else { 0 };
+            return scale_limit(limit, DECREASE_FACTOR);
         }
-        let is_resting = self.rest_windows > 0;
-        self.rest_windows = self.rest_windows.saturating_sub(1);
-        if is_resting { limit } else { limit + (limit / 16).max(1) }
+        if self.rest_windows > 0 {
+            self.rest_windows -= 1;
+            return limit;
+        }
+        // The last fall cost throughput, so the limit before it was the best.
+        if has_fallen && limit < SMALL_LIMIT_MAX {
+            self.rest_windows = REST_WINDOWS;
+        }
+        limit + (limit / 16).max(1)
     }
 }
 
@@ -279,7 +284,8 @@ mod tests {
     }
 
     /// Simulates a server that handles `cores` requests at once, each in 4 ms. Further admitted requests wait.
-    fn settle(limiter: &AdaptiveLimiter, cores: usize, demand: usize) -> usize {
+    /// Returns the last 100 limits.
+    fn list_limits(limiter: &AdaptiveLimiter, cores: usize, demand: usize) -> Vec<usize> {
         let mut limits = Vec::new();
         for _ in 0..400 {
             let mut window = limiter.window.lock().unwrap();
@@ -290,7 +296,11 @@ mod tests {
             limiter.limit.store(next, Ordering::Release);
             limits.push(next);
         }
-        let last = &limits[300..];
+        limits.split_off(300)
+    }
+
+    fn settle(limiter: &AdaptiveLimiter, cores: usize, demand: usize) -> usize {
+        let last = list_limits(limiter, cores, demand);
         last.iter().sum::<usize>() / last.len()
     }
 
@@ -306,12 +316,14 @@ mod tests {
 
     #[test]
     fn a_small_limit_stays_where_more_would_only_wait() {
-        for cores in [1, 2, 4] {
+        for cores in 1..SMALL_LIMIT_MAX {
             let limiter = AdaptiveLimiter::new(1024);
-            limiter.limit.store(SMALL_LIMIT_MAX, Ordering::Release);
+            limiter.limit.store(SMALL_LIMIT_MAX - 1, Ordering::Release);
             // Quiet nodes were slower, so the baseline alone would allow a queue.
             limiter.window.lock().unwrap().baseline_latency = Some(ms(8));
-            assert_eq!(settle(&limiter, cores, 500), cores.max(LIMIT_MIN), "{cores} at once");
+            let limits = list_limits(&limiter, cores, 500);
+            let best = limits.iter().filter(|limit| **limit == cores.max(LIMIT_MIN));
+            assert!(best.count() >= 80, "{cores} at once, but {limits:?}");
         }
     }
 
