@@ -1,6 +1,6 @@
 //! Finds how many requests the nodes can take. The limit rises while they answer as fast as in quiet times, and falls
-//! when they do not. Further requests get 429 at once. Only the nodes' own time counts, so slow clients do not lower
-//! the limit.
+//! when they do not. Further requests get 429, except for a few in a [`WaitingLine`]. Only the nodes' own time counts,
+//! so slow clients do not lower the limit.
 //!
 //! Queueing the excess would only slow down every request. Rejecting it keeps the latency of admitted requests low.
 //! The limit rises a little in each window and falls by a factor: additive increase, multiplicative decrease, as in
