@@ -119,8 +119,8 @@ impl ClockReading {
     }
 }
 
-/// Measures the skew from the peers' hellos. Returns `None` if the clock has just jumped and no peer has said hello
-/// since.
+/// Measures the skew from the peers' hellos. Returns `None` if the clock has just jumped, and the hellos since can
+/// neither confirm nor correct it.
 fn measure_skew(
     peers: &PeerStatuses,
     now: ClockReading,
@@ -135,7 +135,13 @@ fn measure_skew(
         usable.map(|(_, hello, at)| hello.clock_ms.saturating_sub(at.0)).collect();
     let is_waiting = jumped_at
         .is_some_and(|jump| now.uptime.saturating_duration_since(jump.uptime) < HELLO_WAIT_MAX);
-    match skews.is_empty() && !hellos.is_empty() && is_waiting {
+    let is_undecided = match skews.as_slice() {
+        [] => !hellos.is_empty(),
+        // One peer against this node is a tie, which the clock that has just jumped would win.
+        [skew] => hellos.len() > 1 && skew.saturating_abs() > RIGHT_CLOCK_SKEW_MS_MAX,
+        _ => false,
+    };
+    match is_undecided && is_waiting {
         true => None,
         false => Some(median_with_own(skews)),
     }
@@ -231,6 +237,22 @@ mod tests {
             story.monitor.is_peer_right(&format!("eu/eu-west-{number}").parse().unwrap())
         };
         assert_eq!([right(0), right(1), right(3), right(9)], [true, true, false, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_that_jumps_does_not_outvote_the_first_peer_that_says_hello() {
+        for jump_ms in [DAY, -DAY] {
+            let story = Story::new(0);
+            story.greet(&[0, 0]);
+            story.offset_ms.store(jump_ms, Ordering::Relaxed);
+            assert!(story.monitor.now().is_err());
+            story.greet(&[0]);
+            advance(MEASUREMENT_AGE_MAX).await;
+            assert!(story.monitor.now().is_err() && story.monitor.check_clock().is_err());
+            story.greet(&[0, 0]);
+            advance(MEASUREMENT_AGE_MAX).await;
+            assert_eq!(story.monitor.now(), Ok(UnixMillis(story.true_time())));
+        }
     }
 
     /// The peers said hello before the clock jumped. Until they do so again, the clock may be wrong.
