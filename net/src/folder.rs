@@ -9,15 +9,15 @@ use std::path::Path;
 ///
 /// # Errors
 /// The system's error if a folder can't be created or synced.
-pub fn create(path: &Path) -> io::Result<()> {
+pub fn create_dir(path: &Path) -> io::Result<()> {
     create_synced(path, 0o777, sync_folder)
 }
 
-/// As [`create`], for folders that only their owner may open.
+/// As [`create_dir`], for folders that only their owner may open.
 ///
 /// # Errors
-/// As [`create`].
-pub fn create_private(path: &Path) -> io::Result<()> {
+/// As [`create_dir`].
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
     create_synced(path, 0o700, sync_folder)
 }
 
@@ -30,7 +30,7 @@ fn create_synced(
     DirBuilder::new().recursive(true).mode(mode).create(path)?;
     // The folder may be of an earlier process that was killed before its sync.
     for parent in path.ancestors().skip(1).take(missing.max(1)) {
-        match sync(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
+        match sync(parent) {
             Err(error) if missing == 0 && is_closed(&error) => {}
             synced => synced?,
         }
@@ -45,8 +45,9 @@ fn is_closed(error: &io::Error) -> bool {
     matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput)
 }
 
-fn sync_folder(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
+/// Makes the names in a folder durable. The empty path, which is the parent of a relative one, is the current folder.
+pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
+    File::open(if path.as_os_str().is_empty() { Path::new(".") } else { path })?.sync_all()
 }
 
 #[cfg(test)]
@@ -71,6 +72,11 @@ mod tests {
         let [a, b, c] = ["a", "a/b", "a/b/c"].map(|name| root.path().join(name));
         assert_eq!(list_synced(&c), [&b, &a, root.path()]);
         assert_eq!(list_synced(&c), [b], "the first process may have been killed");
+    }
+
+    #[test]
+    fn a_relative_path_has_a_parent_to_sync() {
+        sync_folder(Path::new("data").parent().unwrap()).unwrap();
     }
 
     #[test]

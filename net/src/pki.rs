@@ -208,7 +208,7 @@ fn check_bundle(trust: &Path, cluster: &ClusterName, domain: &DomainId) -> Resul
 }
 
 fn create_folder(path: &Path) -> Result<(), FileError> {
-    crate::folder::create(path).map_err(FileError::io("create", path))
+    crate::folder::create_dir(path).map_err(FileError::io("create", path))
 }
 
 fn new_receipt_key() -> Result<(SecretBytes, [u8; 32]), PkiError> {

@@ -172,11 +172,8 @@ fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
 }
 
 pub(crate) fn sync_parent_dir(path: &Path) -> Result<(), FileError> {
-    let folder = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
-    File::open(folder).and_then(|f| f.sync_all()).map_err(FileError::io("sync", folder))
+    let parent = path.parent().unwrap_or(path);
+    crate::folder::sync_folder(parent).map_err(FileError::io("sync the folder of", path))
 }
 
 #[cfg(test)]

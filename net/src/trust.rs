@@ -128,7 +128,7 @@ impl TrustBundle {
     /// A [`FileError`] if a file can't be written.
     pub fn save(&self, dir: &Path) -> Result<(), FileError> {
         let path = dir.join(TRUST_FILE);
-        crate::folder::create(dir).map_err(FileError::io("create", dir))?;
+        crate::folder::create_dir(dir).map_err(FileError::io("create", dir))?;
         let mut raw = match path.exists() {
             true => read_trust_file(&path)?,
             false => RawTrust { cluster: self.cluster.clone(), domains: BTreeMap::new() },

@@ -153,7 +153,7 @@ impl AdaptiveLimiter {
 
     /// Waits a moment for a request to end. Returns true if its place has just become free.
     pub(crate) async fn wait_for_room(&self) -> bool {
-        self.line.wait().await.is_some()
+        self.line.wait_for_place().await.is_some()
     }
 
     /// The current limit.
@@ -263,7 +263,7 @@ impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let place = FreedPlace(Arc::clone(&self.0));
         if self.0.in_flight.load(Ordering::Acquire) <= self.0.limit() {
-            self.0.line.offer(place);
+            self.0.line.offer_place(place);
         }
     }
 }

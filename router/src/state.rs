@@ -151,7 +151,7 @@ impl RouterState {
     }
 
     /// Waits a moment if only the adaptive limit keeps a request out. Returns true if there is room then. While one
-    /// client dominates, nobody waits: the others have their allowance.
+    /// client dominates, no request waits: the others have their allowance.
     pub(crate) async fn wait_for_room(
         &self,
         operation: Operation,

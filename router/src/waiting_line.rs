@@ -29,7 +29,7 @@ impl<P> WaitingLine<P> {
     }
 
     /// Gives a place to the newest request. Drops the place if none waits.
-    pub(crate) fn offer(&self, mut place: P) {
+    pub(crate) fn offer_place(&self, mut place: P) {
         let mut waiters = self.lock_waiters();
         while let Some(newest) = waiters.pop_back() {
             let Err(unwanted) = newest.send(place) else { return };
@@ -38,11 +38,11 @@ impl<P> WaitingLine<P> {
     }
 
     /// Waits for a place. `None` if the request was pushed out, or has waited too long.
-    pub(crate) async fn wait(&self) -> Option<P> {
-        timeout(WAIT_MAX, self.join()).await.ok()?.ok()
+    pub(crate) async fn wait_for_place(&self) -> Option<P> {
+        timeout(WAIT_MAX, self.add_waiter()).await.ok()?.ok()
     }
 
-    fn join(&self) -> oneshot::Receiver<P> {
+    fn add_waiter(&self) -> oneshot::Receiver<P> {
         let (sender, receiver) = oneshot::channel();
         let mut waiters = self.lock_waiters();
         if waiters.len() == WAITERS_MAX {
@@ -62,8 +62,8 @@ mod tests {
     #[test]
     fn the_newest_request_is_served_first_and_pushes_out_the_oldest() {
         let line = WaitingLine::new();
-        let mut requests = [line.join(), line.join(), line.join()];
-        line.offer("place");
+        let mut requests = [line.add_waiter(), line.add_waiter(), line.add_waiter()];
+        line.offer_place("place");
         let expected = [Err(TryRecvError::Closed), Err(TryRecvError::Empty), Ok("place")];
         assert_eq!(requests.each_mut().map(oneshot::Receiver::try_recv), expected);
     }
@@ -71,9 +71,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_request_that_gave_up_takes_no_place() {
         let line = WaitingLine::new();
-        let mut older = line.join();
-        assert_eq!(line.wait().await, None);
-        line.offer("place");
+        let mut older = line.add_waiter();
+        assert_eq!(line.wait_for_place().await, None);
+        line.offer_place("place");
         assert_eq!(older.try_recv(), Ok("place"));
     }
 }

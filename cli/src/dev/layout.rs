@@ -102,7 +102,7 @@ impl StateLayout {
     /// # Errors
     /// [`DevError::StateInUse`] if another process has the lock.
     pub fn lock_state(&self) -> Result<StateLock, DevError> {
-        folder::create(&self.root).map_err(DevError::io_error("create", &self.root))?;
+        folder::create_dir(&self.root).map_err(DevError::io_error("create", &self.root))?;
         let folder = File::open(&self.root).map_err(DevError::io_error("open", &self.root))?;
         let holder = self.root.join("lock.pid");
         // Some file systems have no locks. There the state can be used without one.

@@ -21,14 +21,15 @@ pub(super) fn write_packs(layout: &StateLayout) -> Result<(), DevError> {
     let dir = layout.policies_dir();
     let copies =
         layout.root().join(format!("replaced-policies/{}", jiff::Timestamp::now().as_second()));
-    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     for (name, text) in TEXTS {
         let path = dir.join(name);
         if let Ok(found) = fs::read(&path) {
             if found == text.as_bytes() {
                 continue;
             }
-            let copied = folder::create(&copies).and_then(|()| fs::write(copies.join(name), found));
+            let copied =
+                folder::create_dir(&copies).and_then(|()| fs::write(copies.join(name), found));
             copied.map_err(DevError::io_error("write", &copies))?;
         }
         fs::write(&path, text).map_err(DevError::io_error("write", &path))?;

@@ -129,7 +129,8 @@ pub(super) fn prepare_cluster(
 ) -> Result<ClusterPlan, DevError> {
     check_netns(&args.places)?;
     DevTokenMinter::open(layout)?;
-    folder::create(&layout.pki_dir()).map_err(DevError::io_error("create", &layout.pki_dir()))?;
+    folder::create_dir(&layout.pki_dir())
+        .map_err(DevError::io_error("create", &layout.pki_dir()))?;
     if !layout.cluster_key_file().exists() {
         keys::create_cluster_secret(&layout.cluster_key_file())?;
     }
@@ -264,7 +265,7 @@ fn plan_node(
 ) -> Result<NodePlan, DevError> {
     let name = format!("{region}-{number}");
     let dir = layout.node_dir(&name);
-    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     issue_certificate(layout, domain, region, ProcessRole::Node, &name, &dir.join("identity"))?;
     Ok(NodePlan {
         name,
@@ -288,7 +289,7 @@ fn plan_router(
     ports: &mut PortAllocator<'_>,
 ) -> Result<RouterPlan, DevError> {
     let dir = layout.router_dir(domain);
-    folder::create(&dir).map_err(DevError::io_error("create", &dir))?;
+    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     let region = format!("{domain}-edge");
     issue_certificate(
         layout,

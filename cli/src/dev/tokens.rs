@@ -44,7 +44,7 @@ impl DevTokenMinter {
     pub fn open(layout: &StateLayout) -> Result<Self, DevError> {
         let key = layout.token_key_file();
         if let Some(dir) = key.parent() {
-            folder::create(dir).map_err(DevError::io_error("create", dir))?;
+            folder::create_dir(dir).map_err(DevError::io_error("create", dir))?;
         }
         let issuer = Issuer::new(ISSUER).map_err(|e| token_error(&e))?;
         let minter = TokenMinter::open(&key, issuer, AUDIENCE)?;

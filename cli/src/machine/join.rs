@@ -149,7 +149,7 @@ impl Joiner {
     /// Checks all that could fail here, before the invitation is used up. Returns the trust so far.
     async fn check_machine(&self) -> Result<TrustBundle, OperationError> {
         let (dir, trust) = (&self.layout.dir, self.layout.dir.join(TRUST_DIR));
-        folder::create(dir).map_err(FileError::io("create", dir))?;
+        folder::create_dir(dir).map_err(FileError::io("create", dir))?;
         let other = TlsCredentials::load(&dir.join(IDENTITY_DIR))
             .ok()
             .filter(|own| *own.identity() != self.identity);
@@ -162,7 +162,7 @@ impl Joiner {
         }
         if self.identity.role == ProcessRole::Node {
             let data = &self.layout.data_dir;
-            folder::create(data).map_err(FileError::io("create", data))?;
+            folder::create_dir(data).map_err(FileError::io("create", data))?;
             tempfile::tempfile_in(data).map_err(FileError::io("write into", data))?;
             let [own, _] = advertised_addresses(&self.layout.host, self.invitation.port)?;
             if let Some(problem) = find_name_problem(&own).await {

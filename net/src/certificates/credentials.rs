@@ -153,7 +153,7 @@ pub fn read_credentials(dir: &Path) -> Result<Credentials, FileError> {
 /// # Errors
 /// [`FileError`] if a file can't be written.
 pub fn write_credentials(dir: &Path, credentials: &Credentials) -> Result<(), FileError> {
-    crate::folder::create(dir).map_err(FileError::io("create", dir))?;
+    crate::folder::create_dir(dir).map_err(FileError::io("create", dir))?;
     if !credentials.key.is_empty() {
         let key = Zeroizing::new(der_to_pem("PRIVATE KEY", &credentials.key));
         secret::replace(&dir.join(KEY_FILE), key.as_bytes())?;

@@ -73,7 +73,7 @@ impl BlobStore {
     /// # Errors
     /// [`StoreError::Io`].
     pub fn open(path: &Path, extension: &'static str) -> Result<Self, StoreError> {
-        folder::create(path).map_err(StoreError::io("create", path))?;
+        folder::create_dir(path).map_err(StoreError::io("create", path))?;
         for file in list_files(path)? {
             if UNFINISHED_EXTENSIONS.iter().any(|extension| has_extension(&file, extension)) {
                 fs::remove_file(&file).map_err(StoreError::io("remove", &file))?;

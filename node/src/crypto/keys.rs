@@ -54,7 +54,7 @@ pub fn create_domain_keys(dir: &Path) -> Result<[u8; 32], SealError> {
 /// # Errors
 /// As [`create_domain_keys`].
 pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32], SealError> {
-    folder::create_private(dir).map_err(SealError::io("create", dir))?;
+    folder::create_private_dir(dir).map_err(SealError::io("create", dir))?;
     let entropy = SystemRandom::new();
     let public = receipt_public_key(seed)?;
     write_new_key(

@@ -63,7 +63,7 @@ impl LogFileName {
 impl DecisionLogWriter {
     pub(super) fn open(dir: &Path) -> Result<Self, ChainError> {
         let failed = ChainError::io(dir);
-        folder::create(dir).map_err(&failed)?;
+        folder::create_dir(dir).map_err(&failed)?;
         // An earlier process may have been killed before the names of its files were durable.
         sync_dir(dir).map_err(&failed)?;
         let mut writer = Self {

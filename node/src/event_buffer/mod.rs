@@ -97,7 +97,7 @@ impl EventBuffer {
         bounds: BufferBounds,
         offload: BlockingExecutor,
     ) -> Result<Self, BufferError> {
-        folder::create_private(dir).map_err(BufferError::io("create", dir))?;
+        folder::create_private_dir(dir).map_err(BufferError::io("create", dir))?;
         let buffer = Self {
             dir: dir.to_owned(),
             bounds,

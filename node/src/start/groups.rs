@@ -289,7 +289,7 @@ impl StartContext<'_> {
             .map(|id| (id.clone(), Self::build_state_machine(derived, &id)))
             .collect();
         let opened = offload.call(move || {
-            folder::create(&path).map_err(StoreError::io("create", &path))?;
+            folder::create_dir(&path).map_err(StoreError::io("create", &path))?;
             let dir = DataDir::open(&path, &cluster, &name)?;
             let log = WriteAheadLog::open(device, &dir.log_path(), dir.id(), log_options)?;
             let cache_bytes = cache.unwrap_or(StoreOptions::default().cache_bytes);

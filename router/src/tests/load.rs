@@ -1,4 +1,4 @@
-//! What a router does differently under load. The clock stands still once the rig has started.
+//! A router under load. The clock stands still once the rig has started.
 
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ pub(in crate::dev) fn write_owners(
         }
         return Ok(());
     }
-    folder::create(&layout.staff_dir())
+    folder::create_dir(&layout.staff_dir())
         .map_err(DevError::io_error("create", &layout.staff_dir()))?;
     let mut owners = OwnersFile::default();
     for person in StaffMember::ALL {
