@@ -1,18 +1,19 @@
 //! The staff of `eu`. They tighten and loosen the law of Portugal, by a pack and by a suspension in turn. After each
 //! change that is reported as active, a Portuguese user asks at every edge.
 //!
-//! The user has not consented, so any node may answer, also one that is cut off from the staff's domain.
+//! The user has not consented, so any node may answer, also one that is cut off from the staff's domain. Drawn faults
+//! seldom cut one off at the right moment. So the last change begins with a cut of its own.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{Jurisdiction, NodeName, UnixMillis};
 use bailiwick_ledger::{
     DomainOwners, DraftChange, KeyGrant, SigningKey, StaffAction, StaffRole, StaffStatement,
     sha256_hex,
 };
 use bailiwick_proto::v1;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use http::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -21,11 +22,16 @@ use super::SimError;
 use super::client::SimClient;
 use super::cluster::SimCluster;
 use super::node::BEGIN_MS;
+use super::wire::SimLinks;
 
 const PLACE: &str = "EU-PT";
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A step that is not taken after this many attempts has failed.
 const ATTEMPTS_MAX: usize = 900;
+/// The domain that misses the last change for a while.
+const CUT_DOMAIN: &str = "in";
+/// Longer than an election and a roll-out together, and shorter than a lease on the packs.
+const CUT_DURATION: Duration = Duration::from_secs(8);
 
 /// Returns the key of one person. It protects nothing.
 pub(super) fn staff_key(person: u8) -> SigningKey {
@@ -52,6 +58,9 @@ pub(super) struct SimStaff {
     audience: String,
     place: Jurisdiction,
     began: Instant,
+    links: SimLinks,
+    /// The name and the domain of each process.
+    processes: Vec<(NodeName, String)>,
 }
 
 impl SimStaff {
@@ -67,24 +76,53 @@ impl SimStaff {
         let user_apps =
             cluster.routers.values().map(|router| SimClient::new(router, &token)).collect();
         let place = PLACE.parse().map_err(SimError::from_error)?;
-        Ok(Self { console, user_apps, audience: status.audience, place, began: Instant::now() })
+        let (links, processes) = (cluster.links.clone(), cluster.list_processes());
+        let (audience, began) = (status.audience, Instant::now());
+        Ok(Self { console, user_apps, audience, place, began, links, processes })
     }
 
     /// Changes the law until `is_stopped`. Returns the number of checked answers, or the first violation.
     pub(super) async fn run(&self, is_stopped: &AtomicBool) -> Result<u64, String> {
-        let mut checked = 0;
-        for round in (1..).take_while(|_| !is_stopped.load(Ordering::Relaxed)) {
-            let (id, undo) = self.tighten(round).await?;
-            self.wait_until_active(&id).await?;
-            checked += self.check_answers().await?;
-            let loosening = self.approve_change(undo, None, &[1, 2]).await?;
-            checked += self.check_answers().await?;
-            self.sign(0, StaffAction::Activate { draft: loosening.clone() }, None).await?;
-            self.wait_until_active(&loosening).await?;
+        let (mut checked, mut round) = (0, 1);
+        while !is_stopped.load(Ordering::Relaxed) {
+            checked += self.tighten_and_loosen(round).await?;
+            round += 1;
         }
+        self.wait_until_loosened().await?;
+        checked += join(self.cut_off_domain(), self.tighten_and_loosen(round)).await.1?;
+        self.wait_until_loosened().await?;
+        Ok(checked)
+    }
+
+    /// Returns the number of checked answers.
+    async fn tighten_and_loosen(&self, round: u32) -> Result<u64, String> {
+        let (id, undo) = self.tighten(round).await?;
+        self.wait_until_active(&id).await?;
+        let mut checked = self.check_answers().await?;
+        let loosening = self.approve_change(undo, None, &[1, 2]).await?;
+        checked += self.check_answers().await?;
+        self.sign(0, StaffAction::Activate { draft: loosening.clone() }, None).await?;
+        self.wait_until_active(&loosening).await?;
+        Ok(checked)
+    }
+
+    async fn cut_off_domain(&self) {
+        let (inside, outside): (Vec<_>, Vec<_>) =
+            self.processes.iter().partition(|(_, domain)| domain == CUT_DOMAIN);
+        for (one, _) in inside {
+            for (other, _) in &outside {
+                self.links.cut(one, other);
+                self.links.cut(other, one);
+            }
+        }
+        sleep(CUT_DURATION).await;
+        self.links.heal();
+    }
+
+    async fn wait_until_loosened(&self) -> Result<(), String> {
         for _ in 0..ATTEMPTS_MAX {
             if self.ask_all_edges().await == ["contextual"; 3] {
-                return Ok(checked);
+                return Ok(());
             }
             sleep(RETRY_INTERVAL).await;
         }
