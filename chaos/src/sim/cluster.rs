@@ -95,21 +95,10 @@ pub struct SimCluster {
     /// The tasks of routers and observers.
     pub tasks: TaskSupervisor,
     minter: TokenMinter,
-    _scratch: tempfile::TempDir,
 }
 
 fn parse_node_name(text: &str) -> Result<NodeName, SimError> {
     text.parse().map_err(SimError::from_error)
-}
-
-/// Creates a scratch folder, in memory if `/dev/shm` exists.
-fn create_scratch_dir() -> Result<tempfile::TempDir, SimError> {
-    let memory = Path::new("/dev/shm");
-    let made = match memory.is_dir() {
-        true => tempfile::tempdir_in(memory),
-        false => tempfile::tempdir(),
-    };
-    Ok(made?)
 }
 
 /// Writes the signing key of all tokens. It protects nothing. It is always the same, so that traces are too.
@@ -254,13 +243,12 @@ fn edge_address(at: u8) -> SocketAddr {
 }
 
 impl SimCluster {
-    /// Creates a cluster whose nodes do not run yet.
+    /// Creates a cluster in the empty folder `root`. Its nodes do not run yet.
     ///
     /// # Errors
     /// [`SimError`] if a file can't be written.
-    pub fn new(seed: u64, scenario: Scenario) -> Result<Self, SimError> {
-        let scratch = create_scratch_dir()?;
-        let environment = SimEnvironment::create(scratch.path(), seed, scenario)?;
+    pub fn new(seed: u64, scenario: Scenario, root: &Path) -> Result<Self, SimError> {
+        let environment = SimEnvironment::create(root, seed, scenario)?;
         let places = NODES
             .iter()
             .chain(&ROUTERS)
@@ -273,7 +261,7 @@ impl SimCluster {
             detector.inspect_traffic(&from.name, &to.name, bytes)
         }));
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
-        let (trace, began) = (SimTrace::new(scratch.path()), Instant::now());
+        let (trace, began) = (SimTrace::new(root), Instant::now());
         let mut nodes = BTreeMap::new();
         for (at, node) in (0..).zip(NODES) {
             let mut setup = environment.build_node_setup(at, node)?;
@@ -284,17 +272,7 @@ impl SimCluster {
         let tasks = TaskSupervisor::new();
         let routers = open_routers(&environment, &nodes, &links, began, &tasks)?;
         let minter = environment.minter;
-        Ok(Self {
-            seed,
-            trace,
-            nodes,
-            routers,
-            links,
-            leak_detector,
-            tasks,
-            minter,
-            _scratch: scratch,
-        })
+        Ok(Self { seed, trace, nodes, routers, links, leak_detector, tasks, minter })
     }
 
     /// Mints a token of an adult who uses a general app.

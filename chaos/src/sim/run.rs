@@ -1,6 +1,7 @@
 //! One simulated run. A cluster starts, users act while faults happen, the cluster heals, and all promises are
 //! checked.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -60,20 +61,37 @@ pub struct SimOutcome {
 /// # Errors
 /// [`SimError`] if the cluster can't be created, or if the simulation panics.
 pub fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimError> {
+    // On the seeded thread, all simulations would draw the same names. A name that is taken would then use up
+    // randomness, and change the run.
+    let scratch = create_scratch_dir()?;
+    let root = scratch.path().to_owned();
     let thread = std::thread::Builder::new().name("simulation".to_owned()).spawn(move || {
         entropy::seed_thread(seed);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
             .build()?;
-        runtime.block_on(run_simulation(scenario, seed))
+        runtime.block_on(run_simulation(scenario, seed, &root))
     })?;
     thread.join().map_err(|_| SimError::Component("the simulation panicked".to_owned()))?
 }
 
-async fn run_simulation(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimError> {
+/// Creates a scratch folder, in memory if `/dev/shm` exists.
+fn create_scratch_dir() -> std::io::Result<tempfile::TempDir> {
+    let memory = Path::new("/dev/shm");
+    match memory.is_dir() {
+        true => tempfile::tempdir_in(memory),
+        false => tempfile::tempdir(),
+    }
+}
+
+async fn run_simulation(
+    scenario: Scenario,
+    seed: u64,
+    root: &Path,
+) -> Result<(SimOutcome, String), SimError> {
     let began = Instant::now();
-    let mut cluster = SimCluster::new(seed, scenario)?;
+    let mut cluster = SimCluster::new(seed, scenario, root)?;
     let observer = GroupObserver::new(cluster.trace.clone());
     let mut faults = FaultInjector::new(scenario, seed, observer.clone());
     let checked = timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &observer, &mut faults)).await;
