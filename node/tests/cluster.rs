@@ -9,9 +9,14 @@
 
 mod world;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
+use bailiwick_net::sim::network::LinkFaults;
+use bailiwick_node::cluster::RaftGroup;
+use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver as _;
 use world::{TestCluster, until};
 
 /// The wall clock goes on, while the clock of timers stands still.
@@ -25,6 +30,44 @@ async fn a_node_that_slept_knows_that_its_state_is_old() {
     let hour = Duration::from_secs(3600);
     world.pass(hour);
     assert!(group.staleness().unwrap() >= hour);
+    world.stop().await;
+}
+
+/// The leader's entry is still on its way when a follower stands for election. No timeout starts another election.
+#[tokio::test]
+async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
+    let world = TestCluster::start().await;
+    let replica_at = |name| world.components(name).groups.get(&GroupId::Catalog(0)).unwrap();
+    let metrics_of = |group: &RaftGroup| group.raft().metrics().borrow_watched().clone();
+    let is_voter = |name: &&'static str| {
+        let metrics = metrics_of(replica_at(name));
+        let configs = metrics.committed_membership_config.membership().get_joint_config();
+        metrics.vote.committed
+            && matches!(&configs[..], [ids] if ids.len() == 3 && ids.contains(&metrics.id))
+    };
+    until("three nodes vote", || world.alive().filter(is_voter).count() == 3).await;
+    let mut voters = Vec::from_iter(world.alive().filter(is_voter).map(replica_at));
+    voters.iter().for_each(|group| group.raft().runtime_config().elect(false));
+    voters.sort_by_key(|group| !group.is_leader());
+    let (leader, follower, before) = (voters[0], voters[1], metrics_of(voters[0]));
+    let delay = Duration::from_millis(100);
+    world.net.set_faults(LinkFaults {
+        delay_min: delay,
+        delay_max: delay,
+        ..LinkFaults::default()
+    });
+
+    let write = leader.raft().change_membership(ChangeMembers::AddNodes([].into()), true);
+    let attempt = async {
+        until("the entry is sent", || metrics_of(leader).last_log_index > before.last_log_index)
+            .await;
+        follower.take_lead(before.vote).await;
+        let leads_anew = |group: &&Arc<RaftGroup>| {
+            group.is_leader() && metrics_of(group).current_term > before.current_term
+        };
+        until("the group has a leader again", || voters.iter().any(leads_anew)).await;
+    };
+    let _ = tokio::join!(write, attempt);
     world.stop().await;
 }
 

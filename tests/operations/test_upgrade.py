@@ -63,15 +63,18 @@ class Upgrade(unittest.TestCase):
         """Upgrades first the nodes that lead no users. They then take the lead from the others."""
         names = list(names)
         while names:
-            name = eventually(lambda: next((n for n in names if not self.leads_users(n)), None))
+            name = eventually(lambda: next((n for n in names if self.follows_only(n)), None))
             names.remove(name)
             self.swap([name], PROGRAM)
 
     def metrics(self, name):
         return call(f"http://{self.config(name)['listen']['admin']}/metrics")[1]
 
-    def leads_users(self, name):
-        return re.search(r'raft_leads{group="users-.*?"} 1', self.metrics(name))
+    def follows_only(self, name):
+        """Other nodes lead all its users groups. During an election, it might still win one."""
+        others = "".join(self.metrics(other) for other in self.nodes if other != name)
+        leads = re.findall(r'(raft_leads{group="users-.*?"}) (\d)', self.metrics(name))
+        return all(own == "0" and f"{metric} 1" in others for metric, own in leads)
 
     def token(self, subject, scope="recommend events person"):
         words = ["dev", "token", "--dir", self.state, "--sub", subject, "--scope", scope]

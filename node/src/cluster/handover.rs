@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeId;
-use bailiwick_raft::types::{GroupMember, LogVersion};
+use bailiwick_net::RpcMethod;
+use bailiwick_raft::adapter::message_target;
+use bailiwick_raft::types::codec::Encode as _;
+use bailiwick_raft::types::{GroupMember, LogVersion, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 
 use super::bootstrap::log_version_of;
-use super::{PeerStatuses, RaftGroup};
+use super::pulse::pulse_of;
+use super::{PeerStatuses, RaftGroup, wire};
 
 /// The longest wait for the heir. After that, an election finds a leader.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,10 +41,32 @@ impl RaftGroup {
         // With a shorter log than the leader's, this node would depose it and not win.
         if first == Some(metrics.id) && self.read_barrier(HANDOVER_TIMEOUT).await.is_ok() {
             tracing::info!(group = %self.id(), "taking the lead from the former release");
-            let _ = self
-                .raft()
-                .handle_transfer_leader(TransferLeaderRequest::new(metrics.vote, metrics.id, None))
-                .await;
+            self.take_lead(metrics.vote).await;
+        }
+    }
+
+    /// Stands for election against the leader that has `leader_vote`.
+    ///
+    /// That leader takes writes meanwhile. One that is under way lets this node lose, and the leader is deposed all the
+    /// same. It is then asked to stand again at once, since the group would otherwise wait seconds for an election.
+    pub async fn take_lead(&self, leader_vote: Vote) {
+        let (own_id, leader_id) = (*self.raft().node_id(), leader_vote.leader_id.voted_for);
+        let order = TransferLeaderRequest::new(leader_vote, own_id, None);
+        let _ = self.raft().handle_transfer_leader(order).await;
+        let waiting = self.raft().wait(Some(pulse_of(self.id()) / 2));
+        let _ =
+            waiting.metrics(|now| now.vote > leader_vote && now.vote.committed, "a leader").await;
+        let now = self.raft().metrics().borrow_watched().clone();
+        let has_lost = now.vote.leader_id.voted_for == own_id && !now.vote.committed;
+        let leader = now.membership_config.membership().get_node(&leader_id);
+        let Some(leader) = leader.filter(|_| has_lost).map(GroupMember::node_id) else { return };
+        tracing::info!(group = %self.id(), "giving the lead back");
+        let order = TransferLeaderRequest::<TypeConfig>::new(now.vote, leader_id, None);
+        let (method, body) =
+            (RpcMethod::Transfer, message_target::add_target(leader_id, &order.encode()));
+        let sent = wire::call_peer(&self.mesh, &leader, method, self.id(), body, HANDOVER_TIMEOUT);
+        if let Err(error) = sent.await {
+            tracing::warn!(group = %self.id(), %error, "the lead was not given back");
         }
     }
 

@@ -56,7 +56,7 @@ struct Running {
 
 pub struct TestCluster {
     root: tempfile::TempDir,
-    net: SimNetwork,
+    pub net: SimNetwork,
     bundle: TrustBundle,
     tokens: TokenSettings,
     minter: TokenMinter,
