@@ -3,13 +3,14 @@
 
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use rand::{Rng, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::oneshot;
@@ -50,24 +51,20 @@ impl LinkQuality {
 pub struct LinkTable(Mutex<Vec<(usize, usize, LinkQuality)>>);
 
 impl LinkTable {
-    fn lock_links(&self) -> MutexGuard<'_, Vec<(usize, usize, LinkQuality)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the quality of the link from `from` to `to`.
     pub fn set(&self, from: usize, to: usize, quality: LinkQuality) {
-        let mut links = self.lock_links();
+        let mut links = self.0.lock();
         links.retain(|(a, b, _)| (*a, *b) != (from, to));
         links.push((from, to, quality));
     }
 
     /// Makes all links perfect again.
     pub fn reset(&self) {
-        self.lock_links().clear();
+        self.0.lock().clear();
     }
 
     fn get(&self, from: usize, to: usize) -> LinkQuality {
-        let links = self.lock_links();
+        let links = self.0.lock();
         let found = links.iter().find(|(a, b, _)| (*a, *b) == (from, to));
         found.map(|(_, _, quality)| *quality).unwrap_or_default()
     }

@@ -2,7 +2,8 @@
 //! alone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The writes of one user.
 #[derive(Debug, Clone, Default)]
@@ -41,7 +42,7 @@ pub struct HistoryEntries {
 impl WriteHistory {
     /// Locks the entries for reading or writing.
     pub fn lock_entries(&self) -> MutexGuard<'_, HistoryEntries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records that an event is about to be sent.

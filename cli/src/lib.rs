@@ -15,5 +15,4 @@ mod machine;
 pub mod pki;
 pub mod policy;
 pub mod serve;
-pub mod signal;
 mod telemetry;

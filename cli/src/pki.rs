@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::secret::FileError;
 use bailiwick_core::ids::{ClusterName, DomainId, NodeName, RegionId};
 use bailiwick_net::pki::{self, CertificateLifetimes, PkiError};
-use bailiwick_net::secret::FileError;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::{ConfigErrors, NodeConfig, RawConfig};
 use bailiwick_node::crypto::{SealError, SecretKey, keys};
@@ -121,7 +121,7 @@ pub(crate) fn create_domain(
     domain: &DomainId,
 ) -> Result<(), PkiCommandError> {
     let files = pki::init_domain(dir, cluster, domain, CertificateLifetimes::default())?;
-    let seed = SecretKey::from_slice(bailiwick_net::secret::read(&files.receipt_key)?.expose())?;
+    let seed = SecretKey::from_slice(bailiwick_base::secret::read(&files.receipt_key)?.expose())?;
     keys::create_with_receipt_seed(&dir.join(domain.as_str()).join("keys"), &seed)?;
     let cluster_key = dir.join("cluster.key");
     if !cluster_key.exists() {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::{TaskSupervisor, signal};
 use bailiwick_node::config as node;
 use bailiwick_node::start::{Node, explain_start_failure};
 use bailiwick_router::{RawConfig, Router, RouterResources};
@@ -12,8 +12,6 @@ use clap::builder::FalseyValueParser;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio_util::sync::CancellationToken;
-
-use crate::signal;
 
 /// A process stops within this time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);

@@ -1,12 +1,13 @@
 //! Tests of `bailiwick import` against routers that record what they get.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use axum::routing::post;
 use axum::{Json, Router};
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 use http::{HeaderMap, StatusCode};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 const EVENTS: &str = "user,item,country\nzoe,a,Germany\nbob,a,US\nann,b,DE\nraj,a,IN\nkim,a,\nlee,a,lee@mail.example\n";
@@ -51,8 +52,7 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
             let rows: Vec<Value> = body.lines().map(|line| line.parse().unwrap()).collect();
             let people: Vec<&str> =
                 rows.iter().map(|row| row["person"].as_str().unwrap()).collect();
-            let (call, mut calls) =
-                (format!("{domain}: {}", people.join(" ")), calls.lock().unwrap());
+            let (call, mut calls) = (format!("{domain}: {}", people.join(" ")), calls.lock());
             let status = if domain == "eu" && !calls.contains(&call) {
                 first_status
             } else {
@@ -76,7 +76,7 @@ async fn each_row_goes_to_its_own_domain_only() {
     let (address, calls) = start_routers(StatusCode::SERVICE_UNAVAILABLE).await;
     let output =
         import_events(format!("--router {address}/us --token eu --token us")).await.unwrap();
-    assert_eq!(*calls.lock().unwrap(), ["eu: ann zoe", "eu: ann zoe", "us: bob"]);
+    assert_eq!(*calls.lock(), ["eu: ann zoe", "eu: ann zoe", "us: bob"]);
     let lines: Vec<&Value> =
         output[0]["reported"].as_array().unwrap().iter().map(|row| &row["line"]).collect();
     assert_eq!(lines, [2, 5, 6, 7]);
@@ -91,7 +91,7 @@ async fn a_stopped_import_names_the_line_to_go_on_from() {
     let error = import_events(flags.clone()).await.unwrap_err();
     assert!(error.contains("get a new token") && error.ends_with("--from-line 4"), "{error}");
     import_events(flags).await.unwrap();
-    assert_eq!(*calls.lock().unwrap(), ["eu: ann", "eu: ann"]);
+    assert_eq!(*calls.lock(), ["eu: ann", "eu: ann"]);
 }
 
 #[tokio::test]
@@ -104,7 +104,7 @@ async fn a_large_file_goes_person_by_person_and_goes_on_from_a_part() {
     let error = import_table(&table, &flags).await.unwrap_err();
     assert!(error.ends_with("--from-part 2"), "{error}");
     import_table(&table, &format!("{flags} --from-part 2")).await.unwrap();
-    assert_eq!(*calls.lock().unwrap(), ["eu: zoe", "eu: zoe", "us: joe joe"]);
+    assert_eq!(*calls.lock(), ["eu: zoe", "eu: zoe", "us: joe joe"]);
     let error = import_events(format!("{flags} --from-part 2")).await.unwrap_err();
     assert!(error.contains("--from-part is at most 1"), "{error}");
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bytes::Bytes;
@@ -16,7 +17,6 @@ use crate::handler::{RpcHandler, RpcReply};
 use crate::metrics::{CallDirection, add_to_counter};
 use crate::rpc::RpcTarget;
 use crate::stream::{AnySender, FrameReceiver, PeerContext};
-use crate::supervisor::TaskSupervisor;
 use crate::transport::{
     BidiStream, Disconnect, Frame, FrameKind, FrameSink, FrameSource, PeerConnection,
 };

@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::failure::Failure;
@@ -29,7 +30,6 @@ use crate::certificates::ConnectionGuard;
 use crate::gathered_writes::GatheredWrites;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::resolve::dial_any;
-use crate::supervisor::TaskSupervisor;
 use crate::tls::{ALPN_GRPC, PeerVerifier, SERVER_NAME, TlsError};
 
 /// Limits for accepted connections.

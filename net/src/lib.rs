@@ -2,17 +2,12 @@
 //!
 //! A peer's certificate proves its identity ([`identity`], [`tls`]). The handshake decides once whether a connection
 //! becomes a domestic or a foreign [`link`]. A foreign link has no way to send pinned data. Two [`transport`]s, QUIC
-//! and memory, pass the same test suite. The [`mesh`] keeps the connections. The [`supervisor`] tracks every
-//! background task of the process.
+//! and the simulated one of `bailiwick-testkit`, pass the same test suite. The [`mesh`] keeps the connections.
 
 mod activity;
-pub mod backoff;
 pub mod certificates;
-pub mod clock;
-pub mod config_file;
 mod dispatch;
 pub mod error;
-pub mod folder;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod gathered_writes;
@@ -29,13 +24,8 @@ pub mod pki;
 pub mod quic;
 pub mod resolve;
 pub mod rpc;
-pub mod secret;
-pub mod sim;
-pub mod stagger;
 pub mod stream;
-pub mod supervisor;
 pub mod tls;
-pub mod token;
 pub mod trace;
 pub mod transport;
 pub mod trust;
@@ -51,5 +41,4 @@ pub use metrics::NetMetrics;
 pub use peer::{Domestic, Foreign, VerifiedPeer};
 pub use rpc::{RpcMethod, RpcTarget};
 pub use stream::{AnySender, FrameReceiver, FrameSender};
-pub use supervisor::TaskSupervisor;
 pub use trust::{SharedTrust, TrustBundle};

@@ -1,8 +1,8 @@
 //! Keeps a peer that tries again and again from flooding the log.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A refused process dials again several times a second.
@@ -23,7 +23,7 @@ impl LogThrottle {
 
     /// Counts an event. If a warning is due, returns the number of events that it stands for.
     pub(crate) fn count_event(&self) -> Option<u64> {
-        let (warned_at, count) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let (warned_at, count) = &mut *self.state.lock();
         *count += 1;
         warned_at.is_none_or(|at| at.elapsed() >= self.interval).then(|| {
             *warned_at = Some(Instant::now());

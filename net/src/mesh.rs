@@ -2,21 +2,23 @@
 //! closes all of them in order at shutdown.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::backoff::DialBackoff;
 use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::Revocation;
 use futures::future::join;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::activity::PeerActivity;
-use crate::backoff::DialBackoff;
 use crate::dispatch::StreamDispatcher;
 use crate::error::ConnectError;
 use crate::handler::RpcHandler;
@@ -27,7 +29,6 @@ use crate::metrics::{GaugeGuard, NetMetrics, add_to_counter};
 use crate::peer::VerifiedPeer;
 use crate::peer_directory::{PeerDirectory, PeerEntry};
 use crate::stream::PeerContext;
-use crate::supervisor::TaskSupervisor;
 use crate::transport::{Disconnect, Incoming, PeerConnection, Transport};
 
 /// The log tells of a peer after this many failed dials in a row.
@@ -325,7 +326,7 @@ impl PeerSlot {
 
 impl MeshInner {
     fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerSlot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 
     fn get_or_insert_slot<'a>(
@@ -400,7 +401,7 @@ impl MeshInner {
             Err(why) => {
                 add_to_counter(&self.metrics.dial_failures, 1);
                 slot.failures = slot.failures.saturating_add(1);
-                let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut rng = self.rng.lock();
                 let delay = self.config.backoff.delay_after(slot.failures, &mut rng);
                 if slot.failures == DIAL_FAILURES_LOGGED {
                     tracing::warn!(%peer, why, "a peer can't be reached");

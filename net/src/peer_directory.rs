@@ -1,10 +1,11 @@
 //! The peer directory: the address of each peer, and the identity to expect there.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bailiwick_core::ids::NodeId;
 use bailiwick_proto::address::HostAddress;
+use parking_lot::RwLock;
 
 use crate::identity::ExpectedPeer;
 
@@ -24,7 +25,7 @@ pub struct PeerDirectory(Arc<RwLock<BTreeMap<NodeId, PeerEntry>>>);
 impl PeerDirectory {
     /// Adds a peer, or changes its entry. The mesh drops a connection to an old address when the peer is next used.
     pub fn set(&self, peer: NodeId, entry: PeerEntry) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(peer, entry);
+        self.0.write().insert(peer, entry);
     }
 
     /// Adds a node whose region is not known.
@@ -37,18 +38,18 @@ impl PeerDirectory {
 
     /// Removes a peer.
     pub fn remove(&self, peer: &NodeId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(peer);
+        self.0.write().remove(peer);
     }
 
     /// Returns a peer's entry.
     #[must_use]
     pub fn get(&self, peer: &NodeId) -> Option<PeerEntry> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
+        self.0.read().get(peer).cloned()
     }
 
     /// Returns all peers in the directory.
     #[must_use]
     pub fn node_ids(&self) -> Vec<NodeId> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+        self.0.read().keys().cloned().collect()
     }
 }

@@ -12,6 +12,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bailiwick_base::durable::{self, FileAccess};
+use bailiwick_base::secret::{self, FileError, SecretBytes};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
@@ -19,7 +21,6 @@ use zeroize::Zeroizing;
 
 use crate::certificates::CertificateAuthority;
 use crate::identity::ProcessIdentity;
-use crate::secret::{self, FileError, SecretBytes};
 use crate::trust::{
     CERTIFICATE_FILE, DomainTrust, KEY_FILE, TRUST_FILE, TrustBundle, chain_to_pem, der_to_pem,
     read_trust_file,
@@ -137,7 +138,7 @@ pub fn init_domain(
     };
     let root = CertificateAuthority::create_root(&format!("{cluster} {domain} CA"), lifetimes.ca)?;
     secret::create(&files.ca_key, Zeroizing::new(der_to_pem("PRIVATE KEY", &root.key)).as_bytes())?;
-    secret::create_public_file(&files.ca, chain_to_pem(&root.chain).as_bytes())?;
+    create_certificate_file(&files.ca, &chain_to_pem(&root.chain))?;
     let (private, receipt_key) = new_receipt_key()?;
     secret::create(&files.receipt_key, private.expose())?;
     let own = DomainTrust { ca: root.chain.into_iter().map(Into::into).collect(), receipt_key };
@@ -183,7 +184,7 @@ pub fn issue_certificate(
     create_folder(out)?;
     let files = IssuedFiles { certificate: out.join(CERTIFICATE_FILE), key: out.join(KEY_FILE) };
     secret::create(&files.key, Zeroizing::new(der_to_pem("PRIVATE KEY", &issued.key)).as_bytes())?;
-    secret::create_public_file(&files.certificate, chain_to_pem(&issued.chain).as_bytes())?;
+    create_certificate_file(&files.certificate, &chain_to_pem(&issued.chain))?;
     Ok(files)
 }
 
@@ -208,7 +209,12 @@ fn check_bundle(trust: &Path, cluster: &ClusterName, domain: &DomainId) -> Resul
 }
 
 fn create_folder(path: &Path) -> Result<(), FileError> {
-    crate::folder::create_dir(path).map_err(FileError::io("create", path))
+    durable::create_dir(path).map_err(FileError::io("create", path))
+}
+
+fn create_certificate_file(path: &Path, pem: &str) -> Result<(), FileError> {
+    durable::create_file(path, FileAccess::Public, pem.as_bytes())
+        .map_err(FileError::io("create", path))
 }
 
 fn new_receipt_key() -> Result<(SecretBytes, [u8; 32]), PkiError> {

@@ -7,11 +7,13 @@ mod rustls_verifier;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use bailiwick_base::secret::FileError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
 use bailiwick_proto::edge::Revocation;
+use parking_lot::RwLock;
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -23,7 +25,6 @@ use self::rustls_verifier::RustlsVerifier;
 use crate::certificates::{CertificateDetails, ConnectionGuard, OpenConnections, is_chain_ended};
 use crate::identity::{ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity};
 use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
-use crate::secret::FileError;
 use crate::{SharedTrust, TlsCredentials, TrustBundle};
 
 /// The ALPN name of the protocol between nodes, over QUIC.
@@ -168,14 +169,14 @@ impl PeerVerifier {
             domains.insert(domain.clone(), DomainRoots { roots, client_verifier });
         }
         self.trust.replace(bundle);
-        *self.domains.write().unwrap_or_else(PoisonError::into_inner) = domains;
+        *self.domains.write() = domains;
         self.connections.list().iter().for_each(|open| self.cut_if_refused(open));
         Ok(())
     }
 
     /// Refuses further certificates, and cuts their connections. No revocation is ever taken back.
     pub fn add_revocations(&self, revocations: &[Revocation]) {
-        let mut known = self.revocations.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.revocations.write();
         let new = Vec::from_iter(revocations.iter().filter(|told| !known.contains(told)).cloned());
         if !new.is_empty() {
             known.extend(new);
@@ -224,7 +225,7 @@ impl PeerVerifier {
         holder: &ProcessIdentity,
         chain: impl Iterator<Item = &'a CertificateDer<'a>>,
     ) -> bool {
-        let revocations = self.revocations.read().unwrap_or_else(PoisonError::into_inner);
+        let revocations = self.revocations.read();
         !revocations.is_empty() && {
             let chain: Option<Vec<_>> =
                 chain.map(|der| CertificateDetails::from_der(der)).collect();
@@ -252,7 +253,7 @@ impl PeerVerifier {
         }
         let domain = &identity.domain;
         let intermediates = if identity.role.needs_root() { &[] } else { intermediates };
-        let domains = self.domains.read().unwrap_or_else(PoisonError::into_inner);
+        let domains = self.domains.read();
         let roots = domains.get(domain).ok_or_else(|| PeerRefusal::Domain(domain.clone()))?;
         let chained = match peer_role {
             PeerTlsRole::Client => roots

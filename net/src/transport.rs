@@ -1,6 +1,6 @@
 //! The transport interface, below the links.
 //!
-//! [`crate::quic`] implements it for real networks, and [`crate::sim::network`] for simulations. Both send frames and
+//! [`crate::quic`] implements it for real networks, and `bailiwick-testkit` for simulations. Both send frames and
 //! keep their order within a stream. Both make a sender wait while its peer reads slowly.
 
 use std::net::SocketAddr;

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use bailiwick_base::clock::system_clock;
+use bailiwick_base::config_file::strip_byte_order_mark;
+use bailiwick_base::secret::{self, FileError};
 use bailiwick_core::ids::{ClusterName, DomainId, UnixMillis};
 use bailiwick_proto::edge::TrustedDomain;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use parking_lot::RwLock;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
-
-use crate::clock::system_clock;
-use crate::secret::{self, FileError};
 
 /// The main file of a trust bundle, in the bundle's folder.
 pub const TRUST_FILE: &str = "trust.toml";
@@ -128,7 +129,7 @@ impl TrustBundle {
     /// A [`FileError`] if a file can't be written.
     pub fn save(&self, dir: &Path) -> Result<(), FileError> {
         let path = dir.join(TRUST_FILE);
-        crate::folder::create_dir(dir).map_err(FileError::io("create", dir))?;
+        bailiwick_base::durable::create_dir(dir).map_err(FileError::io("create", dir))?;
         let mut raw = match path.exists() {
             true => read_trust_file(&path)?,
             false => RawTrust { cluster: self.cluster.clone(), domains: BTreeMap::new() },
@@ -186,11 +187,11 @@ impl SharedTrust {
     /// Returns the bundle as it is now.
     #[must_use]
     pub fn current(&self) -> Arc<TrustBundle> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 
     pub(crate) fn replace(&self, bundle: TrustBundle) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(bundle);
+        *self.0.write() = Arc::new(bundle);
     }
 }
 
@@ -205,10 +206,6 @@ pub(crate) fn der_to_pem(label: &str, der: &[u8]) -> String {
 }
 
 /// Drops the mark that some editors write at the start of a file. Parsers of JSON and PEM take it for content.
-pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
-    text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
-}
-
 pub(crate) fn read_trust_file(path: &Path) -> Result<RawTrust, FileError> {
     let text = std::fs::read_to_string(path).map_err(FileError::io("read", path))?;
     toml::from_str(&text)

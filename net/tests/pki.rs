@@ -8,13 +8,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::{TaskSupervisor, secret};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::grpc::{self, AcceptLimits, ChannelFactory, PeerInfo};
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::tls::{ALPN_GRPC, PeerVerifier};
-use bailiwick_net::{
-    ExpectedPeer, ProcessIdentity, ProcessRole, TaskSupervisor, TlsCredentials, TrustBundle, secret,
-};
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
 use base64::Engine as _;
 use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use tempfile::TempDir;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_net::identity::ProcessRole;
-use bailiwick_net::sim::network::{LinkFaults, SimIdentity, SimNetwork, SimTransport};
 use bailiwick_net::transport::{Disconnect, Frame, FrameKind, PeerConnection, Transport};
 use bailiwick_net::{ExpectedPeer, ProcessIdentity};
+use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork, SimTransport};
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 

@@ -7,11 +7,11 @@ mod ranking;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use bailiwick_auth::{RawTokens, TokenSettings};
+use bailiwick_base::config_file::read_config_file;
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::policy::Service;
-use bailiwick_net::config_file::read_config_file;
 use bailiwick_net::resolve::resolve_listen_address;
-use bailiwick_net::token::{RawTokens, TokenSettings};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::store::StoreOptions;
 use schemars::JsonSchema;

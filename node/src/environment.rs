@@ -14,7 +14,7 @@ use ring::rand::SystemRandom;
 
 use crate::crypto::EntropySource;
 
-pub use bailiwick_net::clock::system_clock;
+pub use bailiwick_base::clock::system_clock;
 
 /// Returns the time of day.
 pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;

@@ -1,14 +1,15 @@
 //! The policy resolver: finds the law for a home and a location, and trusts its packs only for the time of a lease.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{ApplicableLaw, PackSet};
-use bailiwick_net::clock::steady_ticks;
 use jiff::civil::Date;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::cluster::{PeerStatuses, RaftGroup};
@@ -98,7 +99,7 @@ impl PolicyResolver {
             return Arc::new(PackSet::empty().resolve_law(home, location, Date::ZERO));
         };
         let packs = Arc::clone(&self.control.view().packs);
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         cache.reset_if_changed(&packs, day);
         let pair = (home.clone(), location.clone());
         let law = cache.pairs.entry(pair);

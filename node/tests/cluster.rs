@@ -13,10 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_net::sim::network::LinkFaults;
 use bailiwick_node::cluster::RaftGroup;
+use bailiwick_testkit::network::LinkFaults;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
+
 use world::{TestCluster, until};
 
 /// The wall clock goes on, while the clock of timers stands still.

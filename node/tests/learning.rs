@@ -40,7 +40,7 @@ async fn what_is_learned_together_is_served_everywhere() {
     assert_eq!(model.people, 60, "each user counts once");
 
     // One of the 3 domains coordinates. Each of the other two sends a census and 40 masked updates to it.
-    let tapped: Vec<_> = tap.lock().unwrap().iter().filter_map(TappedFrame::masked_part).collect();
+    let tapped: Vec<_> = tap.lock().iter().filter_map(TappedFrame::masked_part).collect();
     assert!(tapped.len() >= 2 * 41, "{}", tapped.len());
     // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers. Of the 40 rounds,
     // six train the spectral part, whose basis has 44 columns, and one evaluates the model.

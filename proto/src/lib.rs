@@ -16,26 +16,26 @@ pub mod validate;
 /// The public interface, `bailiwick.v1`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod v1 {
-    tonic::include_proto!("bailiwick.v1");
+    include!("generated/bailiwick.v1.rs");
 
     /// The public services' descriptors, for server reflection.
-    pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
+    pub const DESCRIPTORS: &[u8] = include_bytes!("generated/public.bin");
 }
 
 /// The calls of routers, operators and joining machines at a node's TCP port.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod edge {
-    tonic::include_proto!("bailiwick.edge.v1");
+    include!("generated/bailiwick.edge.v1.rs");
 }
 
 /// What nodes say to each other outside Raft's own messages.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod peer {
-    tonic::include_proto!("bailiwick.peer.v1");
+    include!("generated/bailiwick.peer.v1.rs");
 }
 
 /// What stands in logs, applied state and snapshots.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod store {
-    tonic::include_proto!("bailiwick.store.v1");
+    include!("generated/bailiwick.store.v1.rs");
 }

@@ -14,9 +14,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use bailiwick_raft::wal::sim::{DiskCall, SimDisk};
 use bailiwick_raft::wal::{LogError, LogOptions, LogPosition, WriteAheadLog, WriterMode};
+use bailiwick_testkit::disk::{DiskCall, SimDisk};
 use proptest::prelude::*;
+
 use support::log::{DIR, GROUPS, ID, Model, Op, entry, heard, open, options, segment_path};
 
 fn op() -> impl Strategy<Value = Op> {

@@ -9,10 +9,11 @@
 //! A low limit is right for an overload that lasts, and wrong for requests that merely arrive together. So short bursts
 //! may exceed it, until the first refusal shows that the load lasts.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::fairness::ClientStanding;
@@ -142,7 +143,7 @@ impl AdaptiveLimiter {
             return limit;
         }
         let now = Instant::now();
-        let mut full_at = self.credit_full_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut full_at = self.credit_full_at.lock();
         if *full_at > now + BURST_CREDIT_MAX {
             *full_at = now + BURST_CREDIT_MAX + OVERLOAD_MEMORY;
             return limit;
@@ -164,7 +165,7 @@ impl AdaptiveLimiter {
     /// Records the latency of a node's answer. It must not include the time of a slow client.
     pub(crate) fn record_latency(&self, latency: Duration) {
         let in_flight = self.in_flight.load(Ordering::Acquire);
-        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.window.lock();
         let limit = self.limit();
         if let Some(next) = window.add_latency(latency, in_flight, limit) {
             self.limit.store(next.clamp(LIMIT_MIN.min(self.max), self.max), Ordering::Release);
@@ -288,7 +289,7 @@ mod tests {
     fn list_limits(limiter: &AdaptiveLimiter, cores: usize, demand: usize) -> Vec<usize> {
         let mut limits = Vec::new();
         for _ in 0..400 {
-            let mut window = limiter.window.lock().unwrap();
+            let mut window = limiter.window.lock();
             let limit = limiter.limit();
             let inside = demand.min(limit);
             let latency = ms(4).mul_f64((inside as f64 / cores as f64).max(1.0));
@@ -320,7 +321,7 @@ mod tests {
             let limiter = AdaptiveLimiter::new(1024);
             limiter.limit.store(SMALL_LIMIT_MAX - 1, Ordering::Release);
             // Quiet nodes were slower, so the baseline alone would allow a queue.
-            limiter.window.lock().unwrap().baseline_latency = Some(ms(8));
+            limiter.window.lock().baseline_latency = Some(ms(8));
             let limits = list_limits(&limiter, cores, 500);
             let best = limits.iter().filter(|limit| **limit == cores.max(LIMIT_MIN));
             assert!(best.count() >= 80, "{cores} at once, but {limits:?}");
@@ -361,7 +362,7 @@ mod tests {
     #[test]
     fn a_queue_that_grows_slowly_does_not_become_the_baseline() {
         let limiter = AdaptiveLimiter::new(1024);
-        let mut window = limiter.window.lock().unwrap();
+        let mut window = limiter.window.lock();
         for waiting in 1..=16 {
             window.next_limit(ms(4) * waiting, waiting as usize, LIMIT_INITIAL);
         }
@@ -373,7 +374,7 @@ mod tests {
     fn quiet_times_leave_the_limit_alone_and_slower_work_is_learned() {
         let limiter = AdaptiveLimiter::new(1024);
         assert_eq!(settle(&limiter, 1000, 3), LIMIT_INITIAL);
-        let mut window = limiter.window.lock().unwrap();
+        let mut window = limiter.window.lock();
         for _ in 0..200 {
             assert_eq!(window.next_limit(ms(20), 3, LIMIT_INITIAL), LIMIT_INITIAL);
         }
@@ -412,7 +413,7 @@ mod tests {
     #[test]
     fn work_that_became_slower_does_not_hold_the_limit_down() {
         let limiter = AdaptiveLimiter::new(1024);
-        limiter.window.lock().unwrap().baseline_latency = Some(Duration::from_micros(100));
+        limiter.window.lock().baseline_latency = Some(Duration::from_micros(100));
         assert!(settle(&limiter, 100, 50) >= 50);
     }
 

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
 use bailiwick_core::routing::RequestRoute;
-use bailiwick_net::token::VerifiedToken;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;

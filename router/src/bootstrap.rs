@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bailiwick_auth::{TokenSetupError, TokenVerifier};
+use bailiwick_base::secret::FileError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::ProcessRole;
 use bailiwick_net::certificates::ProcessCertificates;
-use bailiwick_net::secret::FileError;
 use bailiwick_net::tls::TlsError;
-use bailiwick_net::token::{TokenSetupError, TokenVerifier};
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::certificates::{MutualTlsConnector, PublicCertificate, RouterCertificates};

@@ -4,13 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::certificates::{
     CertificateCell, FILE_CHECK_INTERVAL, FileStamps, ProcessCertificates,
 };
-use bailiwick_net::clock::system_clock;
 use bailiwick_net::tls::TlsError;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TaskSupervisor};
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::Topology;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

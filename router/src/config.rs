@@ -7,11 +7,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bailiwick_auth::{RawTokens, TokenSettings};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
-use bailiwick_net::token::{RawTokens, TokenSettings};
 use bailiwick_proto::address::HostAddress;
 
 use crate::console::ConsoleConfig;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use axum::body::Body;
+use bailiwick_auth::TokenVerifier;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::supervisor::TaskSupervisor;
-use bailiwick_net::token::TokenVerifier;
 use http::{Request, Response};
 use tokio::sync::Semaphore;
 use tower::ServiceExt as _;

@@ -5,11 +5,11 @@
 //! once can fill a core with them. So the dominant client gets the router's own answers at a bounded rate, and its
 //! connections wait instead of asking. Answers of nodes are never delayed.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use http::Response;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client_address::ClientAddress;
@@ -67,7 +67,7 @@ struct MajorityVote {
 impl ClientFairness {
     /// Counts a request, and returns the standing of its client.
     pub(crate) fn count_request(&self, client: Option<ClientAddress>) -> ClientStanding {
-        let (now, mut vote) = (Instant::now(), self.lock_vote());
+        let (now, mut vote) = (Instant::now(), self.0.lock());
         if vote.lead == 0 {
             (vote.leader, vote.rate_used_until) = (client, None);
         }
@@ -96,14 +96,10 @@ impl ClientFairness {
         {
             return Some(Duration::ZERO);
         }
-        let (now, mut vote) = (Instant::now(), self.lock_vote());
+        let (now, mut vote) = (Instant::now(), self.0.lock());
         let next = vote.rate_used_until.map_or(now, |until| until.max(now)) + ANSWER_INTERVAL;
         let delay = Some(next.saturating_duration_since(now + BURST_TIME));
         delay.filter(|delay| *delay <= DELAY_MAX).inspect(|_| vote.rate_used_until = Some(next))
-    }
-
-    fn lock_vote(&self) -> MutexGuard<'_, MajorityVote> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

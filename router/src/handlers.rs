@@ -7,9 +7,9 @@ mod export;
 use std::sync::Arc;
 
 use axum::body::Body;
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::Consent;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
 use bailiwick_proto::{v1, validate};

@@ -1,8 +1,8 @@
 //! The health and latency of each node. Consecutive failures mark a node down, and a successful probe marks it up.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The number of consecutive failures that mark a node down.
@@ -31,44 +31,40 @@ struct HealthState {
 pub(crate) struct NodeHealth(Mutex<HealthState>);
 
 impl NodeHealth {
-    fn lock_state(&self) -> MutexGuard<'_, HealthState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns true if the node may get requests. A new node counts as up.
     pub(crate) fn is_up(&self) -> bool {
-        self.lock_state().failures < FAILURES_MAX
+        self.0.lock().failures < FAILURES_MAX
     }
 
     /// Returns true if the node should get requests only after all others.
     pub(crate) fn is_draining(&self) -> bool {
-        self.lock_state().is_draining
+        self.0.lock().is_draining
     }
 
     pub(crate) fn set_draining(&self, is_draining: bool) {
-        self.lock_state().is_draining = is_draining;
+        self.0.lock().is_draining = is_draining;
     }
 
     /// Returns true if the node has answered within `time`, and has not failed since.
     pub(crate) fn has_answered(&self, time: Duration) -> bool {
-        let state = self.lock_state();
+        let state = self.0.lock();
         state.failures == 0 && state.answered_at.is_some_and(|at| at.elapsed() < time)
     }
 
     /// Has the node probed at the next round.
     pub(crate) fn doubt(&self) {
-        self.lock_state().answered_at = None;
+        self.0.lock().answered_at = None;
     }
 
     /// Returns true if the node got a client's request within `time`.
     pub(crate) fn was_requested(&self, time: Duration) -> bool {
-        self.lock_state().requested_at.is_some_and(|at| at.elapsed() < time)
+        self.0.lock().requested_at.is_some_and(|at| at.elapsed() < time)
     }
 
     /// Returns true if the node has just got a request, answers quickly, and has room for another. Waking a second node
     /// would then cost more than the wait: short calls to one node share its wake-ups, writes and caches.
     pub(crate) fn is_awake_with_room(&self) -> bool {
-        let state = self.lock_state();
+        let state = self.0.lock();
         state.failures == 0
             && state.in_flight < AWAKE_REQUESTS_MAX
             && state.latency_s.is_some_and(|latency_s| latency_s < AWAKE_TIME.as_secs_f64())
@@ -77,18 +73,18 @@ impl NodeHealth {
 
     /// The exponentially weighted average latency, in seconds.
     pub(crate) fn latency_s(&self) -> f64 {
-        self.lock_state().latency_s.unwrap_or(UNKNOWN_LATENCY_S)
+        self.0.lock().latency_s.unwrap_or(UNKNOWN_LATENCY_S)
     }
 
     /// The cost of one more request: the latency times the requests in flight, including that one.
     pub(crate) fn estimate_cost(&self) -> f64 {
-        let state = self.lock_state();
+        let state = self.0.lock();
         state.latency_s.unwrap_or(UNKNOWN_LATENCY_S) * (f64::from(state.in_flight) + 1.0)
     }
 
     /// Counts a request as in flight until its guard is dropped.
     pub(crate) fn track_request(&self) -> InFlightGuard<'_> {
-        let mut state = self.lock_state();
+        let mut state = self.0.lock();
         state.in_flight += 1;
         state.requested_at = Some(Instant::now());
         InFlightGuard(self)
@@ -96,7 +92,7 @@ impl NodeHealth {
 
     /// Records an answer, whatever its outcome. Returns true if the node had been down.
     pub(crate) fn record_answer(&self, after: Duration) -> bool {
-        let mut state = self.lock_state();
+        let mut state = self.0.lock();
         let newest = after.as_secs_f64();
         let smoothed =
             state.latency_s.map_or(newest, |old| old + LATENCY_SMOOTHING * (newest - old));
@@ -106,7 +102,7 @@ impl NodeHealth {
 
     /// Records that the node did not answer. Returns true if this marks it down.
     pub(crate) fn record_failure(&self) -> bool {
-        let mut state = self.lock_state();
+        let mut state = self.0.lock();
         state.failures = state.failures.saturating_add(1);
         state.failures == FAILURES_MAX
     }
@@ -117,7 +113,7 @@ pub(crate) struct InFlightGuard<'a>(&'a NodeHealth);
 
 impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.lock_state();
+        let mut state = self.0.0.lock();
         state.in_flight = state.in_flight.saturating_sub(1);
     }
 }

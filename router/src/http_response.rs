@@ -1,8 +1,8 @@
 //! HTTP responses: JSON without absent fields, failures in one format, and redirects.
 
 use axum::body::Body;
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_net::stagger::join_staggered;
-use bailiwick_net::supervisor::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::stagger::join_staggered;
 use bailiwick_proto::edge::GetTopologyCall;
 use tokio::time::{Instant, MissedTickBehavior};
 

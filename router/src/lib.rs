@@ -1,6 +1,6 @@
 //! The router: takes gRPC, gRPC-Web and HTTP+JSON on one port, and forwards each request to a node that may answer.
 //!
-//! The head of a request names the user ([`bailiwick_net::token`]), the location and the timeout. The router also
+//! The head of a request names the user ([`bailiwick_auth`]), the location and the timeout. The router also
 //! holds the packs, on a lease. From both it decides the *upper bound*: the most that the packs could grant, whatever
 //! the user consented to. The upper bound determines which domains may answer ([`bailiwick_core::routing`]). The node
 //! makes the final decision. A request that belongs to another domain's router is redirected before its body is read.
@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::clock::system_clock;
-use bailiwick_net::supervisor::TaskSupervisor;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};

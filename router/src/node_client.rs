@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::iter::successors;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_proto::bytes_codec::BytesCodec;
@@ -12,6 +12,7 @@ use bailiwick_proto::envelope::PublicCall;
 use bytes::Bytes;
 use futures::stream;
 use http::uri::PathAndQuery;
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
 use tonic::client::Grpc;
@@ -46,7 +47,7 @@ impl NodeClient {
         call: PublicCall,
         timeout: Duration,
     ) -> Result<T, Status> {
-        let lacked_at = *self.lock_lacked_method_at();
+        let lacked_at = *self.lacked_method_at.lock();
         if lacked_at.is_some_and(|at| at.elapsed() < UPGRADE_CHECK_INTERVAL) {
             match self.send_envelope(&call, timeout).await {
                 // A newer release may know the method, but no envelope for it.
@@ -59,19 +60,15 @@ impl NodeClient {
         let answer = self.send(&call.path, request, timeout).await;
         match &answer {
             Err(status) if status.code() == Code::Unimplemented && call.to_envelope().is_some() => {
-                *self.lock_lacked_method_at() = Some(Instant::now());
+                *self.lacked_method_at.lock() = Some(Instant::now());
                 // The node has run nothing, so even a write can be sent again.
                 return self.send_envelope(&call, timeout).await;
             }
             // The transport failed, which tells nothing about the node's release.
             Err(status) if !is_from_service(status) => {}
-            _ => *self.lock_lacked_method_at() = None,
+            _ => *self.lacked_method_at.lock() = None,
         }
         answer
-    }
-
-    fn lock_lacked_method_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.lacked_method_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls a node of release `be7b9ea`.

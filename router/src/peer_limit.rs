@@ -3,7 +3,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::client_address::{ClientAddress, ClientAddresses};
 
@@ -41,23 +43,19 @@ impl PeerLimit {
     /// Takes one place, unless a limit is reached. An unknown peer counts in the total only.
     pub(crate) fn try_acquire(self: &Arc<Self>, peer: Option<IpAddr>) -> Option<PeerPermit> {
         let counted_peer = self.clients.identify(peer);
-        let mut usage = self.lock_usage();
+        let mut usage = self.usage.lock();
         (!self.is_used_up(&usage, counted_peer))
             .then(|| self.add_usage(&mut usage, counted_peer, 1))
     }
 
     /// Takes `amount`, even beyond the limits.
     pub(crate) fn acquire(self: &Arc<Self>, peer: Option<IpAddr>, amount: usize) -> PeerPermit {
-        self.add_usage(&mut self.lock_usage(), self.clients.identify(peer), amount)
+        self.add_usage(&mut self.usage.lock(), self.clients.identify(peer), amount)
     }
 
     /// Returns true if the peer may take no more.
     pub(crate) fn is_reached(&self, peer: Option<IpAddr>) -> bool {
-        self.is_used_up(&self.lock_usage(), self.clients.identify(peer))
-    }
-
-    fn lock_usage(&self) -> MutexGuard<'_, PeerUsage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.is_used_up(&self.usage.lock(), self.clients.identify(peer))
     }
 
     fn is_used_up(&self, usage: &PeerUsage, counted_peer: Option<ClientAddress>) -> bool {
@@ -81,7 +79,7 @@ impl PeerLimit {
 
 impl Drop for PeerPermit {
     fn drop(&mut self) {
-        let mut usage = self.limit.lock_usage();
+        let mut usage = self.limit.usage.lock();
         usage.total = usage.total.saturating_sub(self.amount);
         let Some(peer) = self.counted_peer else { return };
         if let Some(used) = usage.peers.get_mut(&peer) {
@@ -104,7 +102,7 @@ mod tests {
             peers.iter().filter_map(|peer| limit.try_acquire(peer.parse().ok())).collect();
         assert_eq!(permits.len(), expected, "{peers:?}");
         drop(permits);
-        let usage = limit.lock_usage();
+        let usage = limit.usage.lock();
         assert_eq!((usage.total, usage.peers.len()), (0, 0), "{peers:?}");
     }
 

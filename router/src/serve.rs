@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use bailiwick_net::supervisor::{TaskHandle, TaskSupervisor};
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::supervisor::TaskHandle;
 use http::header::CONTENT_TYPE;
 use http::{Extensions, Request, Response, Uri};
 use hyper::body::Incoming;

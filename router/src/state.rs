@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bailiwick_auth::{TokenVerifier, VerifiedToken, check_access};
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
@@ -15,16 +17,13 @@ use bailiwick_core::policy::{
 use bailiwick_core::routing::{
     EventHome, RequestPurpose, RequestRoute, RoutingContext, route_request,
 };
-use bailiwick_net::TaskSupervisor;
-use bailiwick_net::token::{TokenVerifier, VerifiedToken, check_access};
 use bailiwick_proto::failure::Failure;
 use http::request::Parts;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 use crate::admission::{AdaptiveLimiter, AdmissionPermit};
-use crate::admitted_request;
-use crate::admitted_request::AdmittedRequest;
+use crate::admitted_request::{self, AdmittedRequest};
 use crate::client_address::ClientAddresses;
 use crate::config::RoutingConfig;
 use crate::endpoints::{BodyKind, Operation, RouteClass};

@@ -1,7 +1,7 @@
 //! The router's view of the cluster: packs, nodes and the URLs of other routers. The packs are valid for a lease.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, Jurisdiction};
@@ -9,6 +9,7 @@ use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet, PackSource};
 use bailiwick_proto::{edge, v1};
 use jiff::civil::Date;
+use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -82,7 +83,7 @@ impl PolicyCache {
         key: (Jurisdiction, Jurisdiction, Date),
         make: impl FnOnce() -> ApplicableLaw,
     ) -> Arc<ApplicableLaw> {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock();
         if let Some(law) = cached.get(&key) {
             return Arc::clone(law);
         }
@@ -176,7 +177,7 @@ impl ClusterViewCell {
     }
 
     pub(crate) fn current(&self) -> Arc<ClusterView> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.current.read())
     }
 
     /// Replaces the view with the answer of a node in `domain`. The lease counts from `asked`, when the request was
@@ -234,7 +235,7 @@ impl ClusterViewCell {
                 view.suspensions = topology.suspensions.into();
             }
         }
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(view);
+        *self.current.write() = Arc::new(view);
         true
     }
 

@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::peer_limit::{PeerLimit, PeerPermit};
@@ -55,11 +56,7 @@ impl UnreadAnswers {
 
     fn is_overdue(&self) -> bool {
         let now = Instant::now();
-        self.lock_parts().deadlines.values().any(|deadline| *deadline < now)
-    }
-
-    fn lock_parts(&self) -> MutexGuard<'_, UnreadParts> {
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.parts.lock().deadlines.values().any(|deadline| *deadline < now)
     }
 
     fn track_part(self: &Arc<Self>, bytes: Bytes) -> Bytes {
@@ -69,7 +66,7 @@ impl UnreadAnswers {
         let timeouts = u32::try_from(1 + bytes.len() / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
         let deadline = Instant::now() + self.write_timeout.saturating_mul(timeouts);
         let permit = self.bytes.acquire(Some(self.peer), bytes.len());
-        let mut parts = self.lock_parts();
+        let mut parts = self.parts.lock();
         let id = parts.next_id;
         parts.next_id += 1;
         parts.deadlines.insert(id, deadline);
@@ -93,7 +90,7 @@ impl AsRef<[u8]> for UnreadPart {
 
 impl Drop for UnreadPart {
     fn drop(&mut self) {
-        self.answers.lock_parts().deadlines.remove(&self.id);
+        self.answers.parts.lock().deadlines.remove(&self.id);
     }
 }
 

@@ -4,9 +4,9 @@
 //! first and pushes out the oldest. So those that are admitted have hardly waited, however long the overload lasts.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -24,13 +24,9 @@ impl<P> WaitingLine<P> {
         Self(Mutex::default())
     }
 
-    fn lock_waiters(&self) -> MutexGuard<'_, VecDeque<oneshot::Sender<P>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Gives a place to the newest request. Drops the place if none waits.
     pub(crate) fn offer_place(&self, mut place: P) {
-        let mut waiters = self.lock_waiters();
+        let mut waiters = self.0.lock();
         while let Some(newest) = waiters.pop_back() {
             let Err(unwanted) = newest.send(place) else { return };
             place = unwanted;
@@ -44,7 +40,7 @@ impl<P> WaitingLine<P> {
 
     fn add_waiter(&self) -> oneshot::Receiver<P> {
         let (sender, receiver) = oneshot::channel();
-        let mut waiters = self.lock_waiters();
+        let mut waiters = self.0.lock();
         if waiters.len() == WAITERS_MAX {
             waiters.pop_front();
         }

@@ -4,7 +4,6 @@ use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use bailiwick::dev::{DevTokenMinter, Netns, StateLayout, TokenArgs};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::v1;
+use parking_lot::Mutex;
 
 /// The time limit for a start. A busy machine is slow, and only a broken cluster takes longer.
 const START_TIMEOUT: Duration = Duration::from_secs(180);

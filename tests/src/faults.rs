@@ -289,7 +289,7 @@ impl Cluster {
         command.stdin(Stdio::piped()).stdout(log.try_clone().unwrap()).stderr(log);
         let mut child = command.process_group(0).spawn().unwrap();
         fs::write(dir.join("pid"), child.id().to_string()).unwrap();
-        self.restarted_stdins.lock().unwrap().push(child.stdin.take().unwrap());
+        self.restarted_stdins.lock().push(child.stdin.take().unwrap());
         // Without this wait, a process that has ended would still seem to run.
         std::thread::spawn(move || child.wait());
     }

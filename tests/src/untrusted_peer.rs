@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
@@ -13,7 +14,7 @@ use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::transport::{Frame, FrameKind, Transport};
 use bailiwick_net::{
     AnySender, ExpectedPeer, FrameReceiver, Mesh, MeshConfig, RpcHandler, RpcReply, RpcTarget,
-    TaskSupervisor, TlsCredentials, TrustBundle, VerifiedPeer,
+    TlsCredentials, TrustBundle, VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
 use bytes::Bytes;

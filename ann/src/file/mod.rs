@@ -19,6 +19,8 @@ use std::fs::File;
 use std::io::{BufReader, BufWriter, Read};
 use std::path::Path;
 
+use bailiwick_base::durable::{self, FileAccess};
+
 use crate::error::AnnError;
 use crate::file::header::{MAGIC, START_LEN, VERSION};
 use crate::file::read::IndexFile;
@@ -76,18 +78,8 @@ impl LiveIndex {
         note: impl FnOnce(&[RowId]) -> Vec<u8>,
     ) -> Result<IndexFileInfo, AnnError> {
         let io = |source| AnnError::Io { path: path.display().to_string(), source };
-        let partial = path.with_extension("partial");
-        let write = || {
-            let out = File::create(&partial)?;
-            let file_info = write_index(self, BufWriter::new(&out), stamp, note)?;
-            out.sync_all()?;
-            // The file gets its final name only when it is complete and synced.
-            std::fs::rename(&partial, path)?;
-            let folder = path.parent().filter(|p| !p.as_os_str().is_empty());
-            File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
-            Ok(file_info)
-        };
-        write().map_err(io)
+        let write = |out: &mut File| write_index(self, BufWriter::new(out), stamp, note);
+        durable::replace_file_with(path, FileAccess::Public, write).map_err(io)
     }
 
     /// Returns the bytes that [`LiveIndex::save`] would write. The caller can put them into a file of its own.

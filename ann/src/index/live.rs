@@ -1,10 +1,11 @@
 //! The index that a node holds. It reads a frozen generation and a mutable segment as one index.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::columns::attributes::{Attributes, ColumnKind, ColumnSchema};
 use crate::error::AnnError;
@@ -447,7 +448,7 @@ impl LiveIndex {
     }
 
     pub(crate) fn lock_writer(&self) -> MutexGuard<'_, WriterState> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock()
     }
 }
 

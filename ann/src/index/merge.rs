@@ -1,8 +1,10 @@
 //! The merge. It builds a new frozen generation that includes the fresh vectors, while searches continue.
 
 use std::collections::HashSet;
-use std::sync::{Arc, MutexGuard, TryLockError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use parking_lot::MutexGuard;
 
 use crate::error::AnnError;
 use crate::generation::{BuildInput, FrozenIndex};
@@ -91,11 +93,7 @@ impl LiveIndex {
 
     /// Takes the merge lock. Only its holder may replace the generation.
     pub(crate) fn lock_merge(&self) -> Result<MutexGuard<'_, ()>, AnnError> {
-        match self.merge_lock.try_lock() {
-            Ok(guard) => Ok(guard),
-            Err(TryLockError::Poisoned(poisoned)) => Ok(poisoned.into_inner()),
-            Err(TryLockError::WouldBlock) => Err(AnnError::MergeInProgress),
-        }
+        self.merge_lock.try_lock().ok_or(AnnError::MergeInProgress)
     }
 
     /// Makes `generation` the current one. It has the rows that were live when the journal began, except those in

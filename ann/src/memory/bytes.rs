@@ -3,6 +3,7 @@
 
 use std::io::{Read, Write};
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 use crate::error::AnnError;
@@ -139,8 +140,8 @@ pub(crate) fn check_hash(
     let expected = expected.map_or(end, |hash| hash);
     if found != expected || found != end {
         return Err(AnnError::HashMismatch {
-            found: bytes_to_hex(found),
-            expected: bytes_to_hex(expected),
+            found: HEXLOWER.encode(found),
+            expected: HEXLOWER.encode(expected),
         });
     }
     Ok(())
@@ -148,8 +149,4 @@ pub(crate) fn check_hash(
 
 pub(crate) fn file_error(why: &str) -> AnnError {
     AnnError::File { why: why.to_owned() }
-}
-
-fn bytes_to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use bailiwick_ann::{Filter, IndexOptions, LiveIndex, Metric, Predicate, VectorSpace};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PackFile;
-use bailiwick_net::token::{TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_auth::{TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_node::decision_log;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::store;
@@ -55,7 +55,7 @@ fn fuzz_token(bytes: &[u8]) {
         std::mem::forget(dir);
         verifier
     });
-    bailiwick_net::fuzz::verify_token(&VERIFIER, bytes, NOW);
+    bailiwick_auth::fuzz::verify_token(&VERIFIER, bytes, NOW);
 }
 
 fn fuzz_json(bytes: &[u8]) {

@@ -3,13 +3,14 @@
 //! histories record the answers.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bailiwick_proto::v1;
 use futures::future::{join, join_all};
 use http::{Method, StatusCode};
+use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -320,7 +321,7 @@ impl SimWorkload {
             if !self.send_until_accepted(Method::DELETE, "/v1/me", &Value::Null, &mut dice).await {
                 return;
             }
-            self.erased_event_ids.lock().unwrap_or_else(PoisonError::into_inner).append(&mut sent);
+            self.erased_event_ids.lock().append(&mut sent);
             past = stored;
         }
     }
@@ -346,7 +347,7 @@ impl SimWorkload {
     /// Returns the events that were sent before an acknowledged erasure.
     #[must_use]
     pub fn erased_event_ids(&self) -> BTreeSet<String> {
-        self.erased_event_ids.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.erased_event_ids.lock().clone()
     }
 
     async fn check_consent_fresh(&self, choice: &str) {

@@ -11,9 +11,9 @@
 //! forgets streams after a second of real time.
 
 use std::cell::RefCell;
-use std::sync::{Mutex, PoisonError};
 
 use bailiwick_node::crypto::{EntropySource, SealError};
+use parking_lot::Mutex;
 use rand::{RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
@@ -102,7 +102,7 @@ impl SeededEntropy {
 
 impl EntropySource for SeededEntropy {
     fn fill(&self, out: &mut [u8]) -> Result<(), SealError> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(out);
+        self.0.lock().fill_bytes(out);
         Ok(())
     }
 }

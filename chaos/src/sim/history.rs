@@ -2,7 +2,8 @@
 //! linearizability needs them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The most operations that a register's history holds. Clients leave a full register alone.
 pub const OPERATIONS_MAX: usize = 100;
@@ -32,24 +33,20 @@ pub struct RegisterOperation {
 pub struct RegisterHistories(Mutex<BTreeMap<String, Vec<RegisterOperation>>>);
 
 impl RegisterHistories {
-    fn lock_histories(&self) -> MutexGuard<'_, BTreeMap<String, Vec<RegisterOperation>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds an operation to a register's history.
     pub fn add(&self, register: &str, operation: RegisterOperation) {
-        self.lock_histories().entry(register.to_owned()).or_default().push(operation);
+        self.0.lock().entry(register.to_owned()).or_default().push(operation);
     }
 
     /// Returns whether the register's history is full.
     #[must_use]
     pub fn is_full(&self, register: &str) -> bool {
-        self.lock_histories().get(register).is_some_and(|history| history.len() >= OPERATIONS_MAX)
+        self.0.lock().get(register).is_some_and(|history| history.len() >= OPERATIONS_MAX)
     }
 
     /// Returns all histories.
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<String, Vec<RegisterOperation>> {
-        self.lock_histories().clone()
+        self.0.lock().clone()
     }
 }

@@ -3,21 +3,23 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bailiwick_auth::TokenVerifier;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{NodeName, UnixMillis};
-use bailiwick_net::sim::network::SimIdentity;
-use bailiwick_net::token::TokenVerifier;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TaskSupervisor, TrustBundle};
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::{Environment, LogDriver};
 use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
 use bailiwick_raft::snapshot::log_reserve::LogReserve;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
-use bailiwick_raft::wal::sim::SimDisk;
+use bailiwick_testkit::disk::SimDisk;
+use bailiwick_testkit::network::SimIdentity;
+use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc;
@@ -209,7 +211,7 @@ impl SimNode {
         };
         let (dice, slow) = (Mutex::new(self.rng_for(1)), Arc::clone(&self.slow_us));
         let pace = move || {
-            let mut dice = dice.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut dice = dice.lock();
             let slow = slow.load(Ordering::Relaxed);
             let extra = if slow == 0 { 0 } else { dice.random_range(0..slow) };
             Duration::from_micros(dice.random_range(DISK_LATENCY_US) + extra)

@@ -2,15 +2,16 @@
 //! the digest of its rows.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::placement::check_placement;
-use bailiwick_net::TaskSupervisor;
 use bailiwick_node::cluster::RaftGroup;
 use bailiwick_raft::types::Membership;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
+use parking_lot::Mutex;
 
 use super::node::SimNode;
 use super::trace::{SimTrace, short_hex};
@@ -40,10 +41,6 @@ impl GroupObserver {
     #[must_use]
     pub fn new(trace: SimTrace) -> Self {
         Self { trace, seen: Arc::default() }
-    }
-
-    fn lock_state(&self) -> MutexGuard<'_, ObservedState> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Observes a node that has just started, until its tasks end.
@@ -81,7 +78,7 @@ impl GroupObserver {
     }
 
     fn record_leader(&self, group: &str, term: u64, node: &str) {
-        let mut state = self.lock_state();
+        let mut state = self.seen.lock();
         let key = (group.to_owned(), term);
         match state.leaders.get(&key) {
             Some(other) if other != node => {
@@ -117,7 +114,7 @@ impl GroupObserver {
             let digest = short_hex(&state.hash.to_bytes());
             if applied < last {
                 let words = format!("{id} on {node}: from {last} to {applied}");
-                self.lock_state().found.push(("applied only rises", words));
+                self.seen.lock().found.push(("applied only rises", words));
             }
             last = applied;
             self.check_member_placement(&node, &group_id, state.membership.membership());
@@ -132,7 +129,7 @@ impl GroupObserver {
         if index == 0 {
             return;
         }
-        let mut state = self.lock_state();
+        let mut state = self.seen.lock();
         match state.digests.get(&(group.to_owned(), index)) {
             Some((other, with)) if *with != digest => {
                 let words = format!("{group} at {index}: {other} has {with}, {node} has {digest}");
@@ -148,12 +145,12 @@ impl GroupObserver {
 
     /// Adds a violation that another check found.
     pub fn record_violation(&self, promise: &'static str, words: String) {
-        self.lock_state().found.push((promise, words));
+        self.seen.lock().found.push((promise, words));
     }
 
     /// Returns the violations.
     #[must_use]
     pub fn violations(&self) -> Vec<PromiseViolation> {
-        self.lock_state().found.clone()
+        self.seen.lock().found.clone()
     }
 }

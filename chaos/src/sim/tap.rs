@@ -1,10 +1,11 @@
 //! The tap that sees every byte on every link. It looks for personal data that left home.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bailiwick_core::ids::NodeName;
+use data_encoding::HEXLOWER;
 use memchr::memmem;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use super::trace::short_hex;
@@ -40,20 +41,16 @@ impl LeakDetector {
         Self { domains, seen: Mutex::default() }
     }
 
-    fn lock_record(&self) -> MutexGuard<'_, TrafficRecord> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Looks for `key` from now on. It stands for a user whose home is the domain `home`.
     pub fn watch_key(&self, key: &[u8], home: &str) {
-        let hex = key.iter().map(|byte| format!("{byte:02x}")).collect();
-        self.lock_record().keys.insert(key.to_vec(), (hex, home.to_owned()));
+        let hex = HEXLOWER.encode(&key);
+        self.seen.lock().keys.insert(key.to_vec(), (hex, home.to_owned()));
     }
 
     /// Inspects bytes that one process sends to another.
     pub fn inspect_traffic(&self, from: &NodeName, to: &NodeName, bytes: &[u8]) {
         let at = |name| self.domains.get(name).map_or("", String::as_str);
-        let mut record = self.lock_record();
+        let mut record = self.seen.lock();
         record.frames += 1;
         record.bytes += bytes.len() as u64;
         let digest = Sha256::new().chain_update(record.digest.to_be_bytes());
@@ -69,7 +66,7 @@ impl LeakDetector {
 
     /// Inspects a file on a disk in `domain`.
     pub fn inspect_disk(&self, node: &NodeName, domain: &str, what: &str, bytes: &[u8]) {
-        let mut record = self.lock_record();
+        let mut record = self.seen.lock();
         record.record_home_keys(domain, bytes);
         record.record_leaks(&format!("on the disk of {node}, {what}"), &[domain], bytes);
     }
@@ -77,7 +74,7 @@ impl LeakDetector {
     /// Returns the keys that were never seen at home, and the leaks.
     #[must_use]
     pub fn unseen_keys_and_leaks(&self) -> (Vec<String>, Vec<String>) {
-        let record = self.lock_record();
+        let record = self.seen.lock();
         let unseen = record.keys.keys().filter(|key| !record.at_home.contains(*key));
         (unseen.map(|key| short_hex(key)).collect(), record.leaks.clone())
     }
@@ -85,7 +82,7 @@ impl LeakDetector {
     /// Returns the number of frames, the number of bytes, and a digest of both links and contents.
     #[must_use]
     pub fn summarize_traffic(&self) -> (u64, u64, String) {
-        let record = self.lock_record();
+        let record = self.seen.lock();
         (record.frames, record.bytes, format!("{:016x}", record.digest))
     }
 }

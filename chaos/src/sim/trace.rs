@@ -3,8 +3,10 @@
 
 use std::fmt::{self, Write as _};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -30,13 +32,9 @@ impl SimTrace {
         Self(Arc::new(Mutex::new(TraceInner { began, root, text: String::new() })))
     }
 
-    fn lock_inner(&self) -> MutexGuard<'_, TraceInner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a line.
     pub fn add_line(&self, what: impl fmt::Display) {
-        let mut inner = self.lock_inner();
+        let mut inner = self.0.lock();
         let at = inner.began.elapsed().as_micros();
         let what = what.to_string().replace(&inner.root, "");
         // Writing to a string does not fail.
@@ -46,13 +44,13 @@ impl SimTrace {
     /// Returns the virtual time since the start, in microseconds.
     #[must_use]
     pub fn now_us(&self) -> u64 {
-        u64::try_from(self.lock_inner().began.elapsed().as_micros()).unwrap_or(u64::MAX)
+        u64::try_from(self.0.lock().began.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Returns the whole trace.
     #[must_use]
     pub fn text(&self) -> String {
-        self.lock_inner().text.clone()
+        self.0.lock().text.clone()
     }
 
     /// Returns the last lines. They help to find out why a run did not finish.
@@ -66,12 +64,12 @@ impl SimTrace {
     /// Returns the first eight bytes of the trace's SHA-256, in hexadecimal.
     #[must_use]
     pub fn digest(&self) -> String {
-        short_hex(&Sha256::digest(self.lock_inner().text.as_bytes()))
+        short_hex(&Sha256::digest(self.0.lock().text.as_bytes()))
     }
 }
 
 /// Returns the first eight bytes, in hexadecimal.
 #[must_use]
 pub fn short_hex(bytes: &[u8]) -> String {
-    bytes.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(bytes.get(..8).unwrap_or(bytes))
 }

@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::NodeName;
-use bailiwick_net::TaskSupervisor;
-use bailiwick_net::sim::network::{LinkFaults, SimNetwork};
 use bailiwick_router::{NodeAddress, NodeConnector};
+use bailiwick_testkit::network::{LinkFaults, SimNetwork};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex};
@@ -51,10 +52,6 @@ struct SimLinksInner {
 #[derive(Clone)]
 pub struct SimLinks(Arc<SimLinksInner>);
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl SimLinks {
     /// Creates the links beside the nodes' own network `net`.
     #[must_use]
@@ -72,25 +69,25 @@ impl SimLinks {
 
     /// Lets routers connect to a node.
     pub fn add_listener(&self, address: SocketAddr, listener: Listener) {
-        lock(&self.0.listeners).insert(address, listener);
+        self.0.listeners.lock().insert(address, listener);
     }
 
     /// Refuses connections to a node that is gone.
     pub fn remove_listener(&self, address: SocketAddr) {
-        lock(&self.0.listeners).remove(&address);
+        self.0.listeners.lock().remove(&address);
     }
 
     /// Breaks the connections of a node that has lost its power, and refuses new ones. Its tasks may need seconds to
     /// end, and must answer no router meanwhile.
     pub fn crash_listener(&self, address: SocketAddr) {
-        if let Some(listener) = lock(&self.0.listeners).remove(&address) {
+        if let Some(listener) = self.0.listeners.lock().remove(&address) {
             listener.tasks.cancellation_token().cancel();
         }
     }
 
     /// Sets the faults of all links from now on.
     pub fn set_link_faults(&self, faults: LinkFaults) {
-        *lock(&self.0.weather) = faults;
+        *self.0.weather.lock() = faults;
         self.0.net.set_faults(faults);
     }
 
@@ -107,7 +104,7 @@ impl SimLinks {
     }
 
     fn next_rng(&self) -> ChaCha8Rng {
-        let mut dials = lock(&self.0.dials);
+        let mut dials = self.0.dials.lock();
         *dials += 1;
         ChaCha8Rng::seed_from_u64(self.0.seed ^ (*dials << 20))
     }
@@ -121,7 +118,7 @@ impl SimLinks {
 
     async fn connect(self, router: NodeName, address: SocketAddr) -> io::Result<DuplexStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let listener = lock(&self.0.listeners).get(&address).cloned().ok_or_else(refused)?;
+        let listener = self.0.listeners.lock().get(&address).cloned().ok_or_else(refused)?;
         let open = async {
             self.wait_until_connected(&router, &listener.name).await;
             self.wait_until_connected(&listener.name, &router).await;
@@ -158,7 +155,7 @@ impl SimLinks {
         while let Ok(read @ 1..) = source.read(&mut buffer).await {
             let bytes = buffer.get(..read).unwrap_or_default();
             self.0.tap.inspect_traffic(&from, &to, bytes);
-            let faults = *lock(&self.0.weather);
+            let faults = *self.0.weather.lock();
             if faults.disconnect_rate > dice.random() {
                 return;
             }

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use bailiwick_auth::TokenSetupError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::IdError;
-use bailiwick_net::token::TokenSetupError;
 
 use crate::client::ClientError;
 

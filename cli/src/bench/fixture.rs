@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
 use bailiwick_core::ids::{Issuer, Subject, UnixMillis};
 use bailiwick_core::learning::Matrix;
 use bailiwick_core::limits;
 use bailiwick_core::policy::AgeBand;
-use bailiwick_net::token::{NewToken, TokenMinter, TokenScope};
 use bailiwick_proto::v1;
 
 use super::{BenchArgs, BenchError};

@@ -8,9 +8,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::{post, put};
 use axum::{Json, Router};
+use bailiwick_auth::TokenMinter;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::Issuer;
-use bailiwick_net::TaskSupervisor;
-use bailiwick_net::token::TokenMinter;
 use bailiwick_proto::v1;
 use clap::Parser;
 

@@ -1,7 +1,7 @@
 //! The errors of the commands that operate a cluster or a machine.
 
+use bailiwick_base::secret::FileError;
 use bailiwick_net::pki::PkiError;
-use bailiwick_net::secret::FileError;
 use bailiwick_net::tls::TlsError;
 use bailiwick_node::cluster::RecoveryRefusal;
 use bailiwick_node::crypto::SealError;

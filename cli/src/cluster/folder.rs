@@ -9,11 +9,11 @@
 
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::secret::{self, FileError};
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::pki::TRUST_DIR;
-use bailiwick_net::secret::{self, FileError};
 use bailiwick_node::crypto::KeyFolder;
 
 use super::OperationError;

@@ -1,6 +1,6 @@
 //! `bailiwick cluster init`: the root key, the secrets and the settings of a new domain.
 
-use bailiwick_net::secret::{self, FileError};
+use bailiwick_base::secret::{self, FileError};
 
 use super::args::{AccessArgs, InitArgs};
 use super::folder::{JWKS_FILE, SETTINGS_FILE};

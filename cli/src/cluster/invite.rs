@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::NodeName;
 use bailiwick_ledger::OWNERS_FILE;
 use bailiwick_net::certificates::CertificateDetails;
-use bailiwick_net::clock::system_clock;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::{Founding, Invitation, KnownNode};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::NodeName;
 use bailiwick_net::certificates::CertificateDetails;
-use bailiwick_net::clock::system_clock;
 use bailiwick_proto::edge::Revocation;
 use bailiwick_proto::edge::operation::Action;
 

@@ -1,12 +1,12 @@
 //! The common form of all data sets.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 
 use bailiwick_core::ids::{Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::learning::{InteractionMatrix, Matrix};
 use bailiwick_proto::v1;
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
 use super::{AgeBand, Consent, PersonalizationToggle};
@@ -156,10 +156,7 @@ impl Dataset {
             add(&event.value.map_or_else(String::new, |value| value.to_string()));
             add(event.at.as_deref().unwrap_or_default());
         }
-        hash.finalize().iter().fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+        HEXLOWER.encode(&hash.finalize())
     }
 
     /// Gives every item its trained vector.

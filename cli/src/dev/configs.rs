@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bailiwick_net::token::{RawTokens, TokenSettings};
+use bailiwick_auth::{RawTokens, TokenSettings};
 
 use super::layout::StateLayout;
 use super::plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan, STATE_CACHE_BYTES, USERS_GROUPS};

@@ -105,7 +105,7 @@ impl DatasetSummary {
 
     pub(super) fn write(&self, layout: &StateLayout) -> Result<(), DevError> {
         let text = serde_json::to_vec_pretty(self).unwrap_or_default();
-        Ok(bailiwick_net::secret::replace_public_file(&layout.dataset_summary_file(), &text)?)
+        Ok(bailiwick_base::secret::replace_public_file(&layout.dataset_summary_file(), &text)?)
     }
 
     /// Returns the name of the data set to show, with its credit.

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bailiwick_auth::TokenSetupError;
+use bailiwick_base::secret::FileError;
 use bailiwick_net::pki::PkiError;
-use bailiwick_net::secret::FileError;
-use bailiwick_net::token::TokenSetupError;
 use bailiwick_node::crypto::SealError;
 
 use crate::client::ClientError;

@@ -3,7 +3,7 @@
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use bailiwick_net::folder;
+use bailiwick_base::durable;
 
 use super::error::DevError;
 
@@ -102,7 +102,7 @@ impl StateLayout {
     /// # Errors
     /// [`DevError::StateInUse`] if another process has the lock.
     pub fn lock_state(&self) -> Result<StateLock, DevError> {
-        folder::create_dir(&self.root).map_err(DevError::io_error("create", &self.root))?;
+        durable::create_dir(&self.root).map_err(DevError::io_error("create", &self.root))?;
         let folder = File::open(&self.root).map_err(DevError::io_error("open", &self.root))?;
         let holder = self.root.join("lock.pid");
         // Some file systems have no locks. There the state can be used without one.

@@ -32,12 +32,12 @@ pub use tokens::DevTokenMinter;
 
 use std::time::{Duration, Instant};
 
+use bailiwick_base::signal;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::dataset_summary::DatasetSummary;
 use self::runtime::{RunningCluster, wait};
 use self::shop::Shop;
-use crate::signal;
 
 /// Ctrl-C stops the whole cluster within this time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);

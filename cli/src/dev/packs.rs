@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use bailiwick_base::durable;
 use bailiwick_core::policy::{PackFile, PackSet};
-use bailiwick_net::folder;
 
 use super::{DevError, StateLayout};
 
@@ -21,7 +21,7 @@ pub(super) fn write_packs(layout: &StateLayout) -> Result<(), DevError> {
     let dir = layout.policies_dir();
     let copies =
         layout.root().join(format!("replaced-policies/{}", jiff::Timestamp::now().as_second()));
-    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
+    durable::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     for (name, text) in TEXTS {
         let path = dir.join(name);
         if let Ok(found) = fs::read(&path) {
@@ -29,7 +29,7 @@ pub(super) fn write_packs(layout: &StateLayout) -> Result<(), DevError> {
                 continue;
             }
             let copied =
-                folder::create_dir(&copies).and_then(|()| fs::write(copies.join(name), found));
+                durable::create_dir(&copies).and_then(|()| fs::write(copies.join(name), found));
             copied.map_err(DevError::io_error("write", &copies))?;
         }
         fs::write(&path, text).map_err(DevError::io_error("write", &path))?;

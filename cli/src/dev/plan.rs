@@ -5,8 +5,8 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::durable;
 use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionId};
-use bailiwick_net::folder;
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::crypto::{SecretKey, keys};
@@ -129,7 +129,7 @@ pub(super) fn prepare_cluster(
 ) -> Result<ClusterPlan, DevError> {
     check_netns(&args.places)?;
     DevTokenMinter::open(layout)?;
-    folder::create_dir(&layout.pki_dir())
+    durable::create_dir(&layout.pki_dir())
         .map_err(DevError::io_error("create", &layout.pki_dir()))?;
     if !layout.cluster_key_file().exists() {
         keys::create_cluster_secret(&layout.cluster_key_file())?;
@@ -208,7 +208,7 @@ fn create_domain(layout: &StateLayout, domain: &str) -> Result<(), DevError> {
         &parse_domain_id(domain)?,
         CertificateLifetimes::default(),
     )?;
-    let seed = bailiwick_net::secret::read(&files.receipt_key)?;
+    let seed = bailiwick_base::secret::read(&files.receipt_key)?;
     let seed: [u8; 32] = seed
         .expose()
         .try_into()
@@ -265,7 +265,7 @@ fn plan_node(
 ) -> Result<NodePlan, DevError> {
     let name = format!("{region}-{number}");
     let dir = layout.node_dir(&name);
-    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
+    durable::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     issue_certificate(layout, domain, region, ProcessRole::Node, &name, &dir.join("identity"))?;
     Ok(NodePlan {
         name,
@@ -289,7 +289,7 @@ fn plan_router(
     ports: &mut PortAllocator<'_>,
 ) -> Result<RouterPlan, DevError> {
     let dir = layout.router_dir(domain);
-    folder::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
+    durable::create_dir(&dir).map_err(DevError::io_error("create", &dir))?;
     let region = format!("{domain}-edge");
     issue_certificate(
         layout,

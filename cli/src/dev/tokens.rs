@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
+use bailiwick_base::durable;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject};
 use bailiwick_core::policy::AgeBand;
-use bailiwick_net::folder;
-use bailiwick_net::token::{NewToken, TokenMinter, TokenScope};
 use bailiwick_node::start::system_clock;
 
 use super::args::TokenArgs;
@@ -44,7 +44,7 @@ impl DevTokenMinter {
     pub fn open(layout: &StateLayout) -> Result<Self, DevError> {
         let key = layout.token_key_file();
         if let Some(dir) = key.parent() {
-            folder::create_dir(dir).map_err(DevError::io_error("create", dir))?;
+            durable::create_dir(dir).map_err(DevError::io_error("create", dir))?;
         }
         let issuer = Issuer::new(ISSUER).map_err(|e| token_error(&e))?;
         let minter = TokenMinter::open(&key, issuer, AUDIENCE)?;

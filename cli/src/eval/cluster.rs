@@ -2,13 +2,13 @@
 //! trains its own model, and each slate is one request.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use bailiwick_core::ids::{Jurisdiction, Subject};
 use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::v1;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::load::{self, retry};
@@ -188,14 +188,13 @@ impl SlateSource for ClusterVariant<'_> {
         let slates = users.iter().map(|&user| self.cluster.request_slate(self.mode, user, limit));
         let slates = stream::iter(slates).buffered(CONCURRENT_USERS_MAX).try_collect();
         let slates: Vec<(String, Vec<u32>)> = self.cluster.runtime.block_on(slates)?;
-        if let Ok(mut counts) = self.slates_by_variant.lock() {
-            slates.iter().for_each(|(of, _)| *counts.entry(of.clone()).or_default() += 1);
-        }
+        let mut counts = self.slates_by_variant.lock();
+        slates.iter().for_each(|(of, _)| *counts.entry(of.clone()).or_default() += 1);
         Ok(slates.into_iter().map(|(_, items)| items).collect())
     }
 
     fn slates_by_variant(&self) -> BTreeMap<String, usize> {
-        self.slates_by_variant.lock().map(|counts| counts.clone()).unwrap_or_default()
+        self.slates_by_variant.lock().clone()
     }
 }
 

@@ -42,7 +42,7 @@ impl<S: BatchSink> BatchSender<S> {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let sink = runtime.block_on(connect)?;
-        let stop = runtime.block_on(async { crate::signal::shutdown_token() })?;
+        let stop = runtime.block_on(async { bailiwick_base::signal::shutdown_token() })?;
         Ok(Self { runtime, stop, sink, first_line, rows: Vec::new() })
     }
 

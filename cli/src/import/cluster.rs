@@ -1,9 +1,9 @@
 //! Finds the cluster: by the flags, or in the folder of `bailiwick dev`.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 
+use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_import::VariantIndex;
 use clap::{Args as _, FromArgMatches as _};
 use serde::Deserialize;
@@ -102,12 +102,9 @@ impl ClusterArgs {
             return Ok(false);
         }
         let file = self.dir.join(VARIANTS_FILE);
-        let replace = || -> std::io::Result<bool> {
-            let mut new = tempfile::NamedTempFile::new_in(&self.dir)?;
-            new.write_all(&serde_json::to_vec(variants)?)?;
-            new.persist(&file)?;
-            Ok(true)
-        };
-        replace().map_err(ImportError::file_error(&file))
+        let bytes = serde_json::to_vec(variants).map_err(ImportError::file_error(&file))?;
+        durable::replace_file(&file, FileAccess::Private, &bytes)
+            .map_err(ImportError::file_error(&file))?;
+        Ok(true)
     }
 }

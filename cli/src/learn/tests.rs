@@ -1,12 +1,13 @@
 //! Tests of the command against a router that gives prepared answers.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::*;
@@ -18,7 +19,7 @@ struct Answers {
 }
 
 async fn answer_status(State(answers): State<Arc<Answers>>) -> Json<Value> {
-    let mut left = answers.statuses.lock().unwrap();
+    let mut left = answers.statuses.lock();
     Json(if left.len() > 1 { left.remove(0) } else { left[0].clone() })
 }
 

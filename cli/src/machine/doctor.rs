@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bailiwick_auth::{TokenSettings, TokenVerifier};
 use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
-use bailiwick_net::token::{TokenSettings, TokenVerifier};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_node::operations::{DiskSpace, check_files};
@@ -147,7 +147,7 @@ impl DoctorArgs {
             )
         })?;
         let text = std::fs::read_to_string(&file)
-            .map_err(bailiwick_net::secret::FileError::io("read", &file))?;
+            .map_err(bailiwick_base::secret::FileError::io("read", &file))?;
         let mut list = DoctorReport::default();
         // Only a router has a location.
         if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("location")) {

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_net::certificates::{CertificateAuthority, NewKey};
-use bailiwick_net::clock::system_clock;
 use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
 use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};

@@ -7,11 +7,11 @@ use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::durable;
+use bailiwick_base::secret::{self, FileError};
 use bailiwick_ledger::{OWNERS_FILE, sha256_hex};
 use bailiwick_net::certificates::{NewKey, write_credentials};
-use bailiwick_net::folder;
 use bailiwick_net::resolve::find_name_problem;
-use bailiwick_net::secret::{self, FileError};
 use bailiwick_net::{ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
 use bailiwick_node::operations::ISSUER_DIR;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
@@ -149,7 +149,7 @@ impl Joiner {
     /// Checks all that could fail here, before the invitation is used up. Returns the trust so far.
     async fn check_machine(&self) -> Result<TrustBundle, OperationError> {
         let (dir, trust) = (&self.layout.dir, self.layout.dir.join(TRUST_DIR));
-        folder::create_dir(dir).map_err(FileError::io("create", dir))?;
+        durable::create_dir(dir).map_err(FileError::io("create", dir))?;
         let other = TlsCredentials::load(&dir.join(IDENTITY_DIR))
             .ok()
             .filter(|own| *own.identity() != self.identity);
@@ -162,7 +162,7 @@ impl Joiner {
         }
         if self.identity.role == ProcessRole::Node {
             let data = &self.layout.data_dir;
-            folder::create_dir(data).map_err(FileError::io("create", data))?;
+            durable::create_dir(data).map_err(FileError::io("create", data))?;
             tempfile::tempfile_in(data).map_err(FileError::io("write into", data))?;
             let [own, _] = advertised_addresses(&self.layout.host, self.invitation.port)?;
             if let Some(problem) = find_name_problem(&own).await {

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use data_encoding::HEXLOWER;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -90,7 +91,7 @@ impl SigningKey {
 /// Returns the SHA-256 of `content`, as `sha256sum` prints it.
 #[must_use]
 pub fn sha256_hex(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    HEXLOWER.encode(&Sha256::digest(content))
 }
 
 /// Hashes several parts. Their lengths count too, so that no byte can move from one part to the next.

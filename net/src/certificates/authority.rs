@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::edge::Credentials;
 use rcgen::{
@@ -16,7 +17,6 @@ use x509_parser::prelude::FromDer as _;
 use super::CertificateDetails;
 use super::credentials::read_private_key;
 use crate::ProcessIdentity;
-use crate::clock::system_clock;
 use crate::pki::{CA_FILE, CA_KEY_FILE, PkiError, creation_error};
 use crate::trust::read_ca;
 

@@ -1,10 +1,13 @@
 //! The certificate and the key with which a process proves its identity. Both can change while it runs.
 
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use bailiwick_base::config_file::strip_byte_order_mark;
+use bailiwick_base::secret::{self, FileError};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_proto::edge::Credentials;
+use parking_lot::RwLock;
 use ring::hmac;
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
@@ -16,10 +19,7 @@ use zeroize::Zeroizing;
 
 use super::CertificateDetails;
 use crate::ProcessIdentity;
-use crate::secret::{self, FileError};
-use crate::trust::{
-    CERTIFICATE_FILE, KEY_FILE, chain_to_pem, der_to_pem, read_certificates, strip_byte_order_mark,
-};
+use crate::trust::{CERTIFICATE_FILE, KEY_FILE, chain_to_pem, der_to_pem, read_certificates};
 
 const MEND: &str = "issue it again with `bailiwick pki issue`, or join with a new invitation";
 
@@ -41,13 +41,13 @@ impl CertificateCell {
     }
 
     fn current(&self) -> Arc<CertifiedKey> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 
     /// Shows the certificate of `newer` from now on.
     pub fn replace(&self, newer: &Self) {
         let newer = newer.current();
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = newer;
+        *self.0.write() = newer;
     }
 
     /// Returns the facts of each certificate in the chain, the holder's first.
@@ -153,7 +153,7 @@ pub fn read_credentials(dir: &Path) -> Result<Credentials, FileError> {
 /// # Errors
 /// [`FileError`] if a file can't be written.
 pub fn write_credentials(dir: &Path, credentials: &Credentials) -> Result<(), FileError> {
-    crate::folder::create_dir(dir).map_err(FileError::io("create", dir))?;
+    bailiwick_base::durable::create_dir(dir).map_err(FileError::io("create", dir))?;
     if !credentials.key.is_empty() {
         let key = Zeroizing::new(der_to_pem("PRIVATE KEY", &credentials.key));
         secret::replace(&dir.join(KEY_FILE), key.as_bytes())?;

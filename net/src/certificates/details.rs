@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use bailiwick_base::secret::FileError;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::edge::Revocation;
 use ring::digest::{SHA256, digest};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::ProcessIdentity;
-use crate::secret::FileError;
 use crate::trust::read_certificates;
 
 /// The key and the dates of a certificate.
@@ -61,7 +61,8 @@ impl CertificateDetails {
 }
 
 /// Returns whether a revocation names `holder`, and came after its certificate.
-pub(crate) fn is_name_revoked(
+#[must_use]
+pub fn is_name_revoked(
     holder: &ProcessIdentity,
     certified_at: UnixMillis,
     revoked: &Revocation,

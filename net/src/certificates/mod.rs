@@ -16,8 +16,9 @@ mod tests;
 
 pub use authority::{CertificateAuthority, NewKey, is_possession_proven};
 pub use credentials::{CertificateCell, TlsCredentials, read_credentials, write_credentials};
+pub(crate) use details::is_chain_ended;
+pub use details::is_name_revoked;
 pub use details::{CertificateDetails, hash_public_key};
-pub(crate) use details::{is_chain_ended, is_name_revoked};
 pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
 pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
 pub use process::{CertificateExpiry, ProcessCertificates};

@@ -1,7 +1,8 @@
 //! The open connections of a process. A handshake checks a certificate only once, so a revocation must cut them.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 /// Keeps a connection on the list while it exists.
@@ -18,13 +19,13 @@ pub(crate) struct OpenConnections(Mutex<Vec<Weak<ConnectionGuard>>>);
 
 impl OpenConnections {
     pub(crate) fn add(&self, connection: &Arc<ConnectionGuard>) {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.0.lock();
         open.retain(|known| known.strong_count() > 0);
         open.push(Arc::downgrade(connection));
     }
 
     pub(crate) fn list(&self) -> Vec<Arc<ConnectionGuard>> {
-        let open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.0.lock();
         open.iter().filter_map(Weak::upgrade).collect()
     }
 }

@@ -2,20 +2,21 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
 use bailiwick_proto::edge::{Credentials, Issuer, RenewRequest};
+use parking_lot::Mutex;
 use tokio::time::{Instant, interval, timeout};
 
 use super::authority::BACKDATING_MS;
 use super::{
     CertificateDetails, FILE_CHECK_INTERVAL, FileStamps, read_credentials, write_credentials,
 };
-use crate::clock::system_clock;
 use crate::grpc::{ChannelFactory, status_to_failure};
 use crate::tls::{PeerVerifier, TlsError};
 use crate::{ExpectedPeer, ProcessRole, TlsCredentials, TrustBundle};
@@ -69,10 +70,6 @@ impl ProcessCertificates {
         })
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, UpkeepState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a factory of channels that show this process's certificate.
     #[must_use]
     pub fn channels(&self, connect_timeout: Duration) -> ChannelFactory {
@@ -85,7 +82,7 @@ impl ProcessCertificates {
 
     /// Names the node that renews certificates.
     pub fn set_issuer(&self, issuer: Option<Issuer>) {
-        self.lock_state().issuer = issuer;
+        self.state.lock().issuer = issuer;
     }
 
     /// Reads the files again. After an error, what could not be read stays as it was.
@@ -122,11 +119,11 @@ impl ProcessCertificates {
             ticks.tick().await;
             let stamps = FileStamps::read(&[&self.credentials_dir, &self.trust_dir]);
             // A certificate may be refused only because it has not begun yet.
-            if stamps != read || self.lock_state().reload_failure.is_some() {
+            if stamps != read || self.state.lock().reload_failure.is_some() {
                 read = stamps;
-                self.lock_state().reload_failure = self.reload().err().map(|why| why.to_string());
+                self.state.lock().reload_failure = self.reload().err().map(|why| why.to_string());
             }
-            let issuer = self.lock_state().issuer.clone();
+            let issuer = self.state.lock().issuer.clone();
             let due =
                 issuer.filter(|issuer| is_due(&self.credentials.details(), issuer, system_clock()));
             match due {
@@ -134,9 +131,9 @@ impl ProcessCertificates {
                 Some(issuer) => {
                     let failure = self.renew(&issuer).await.err().map(|why| why.to_string());
                     next_try = Instant::now() + RENEWAL_PAUSE;
-                    self.lock_state().renewal_failure = failure;
+                    self.state.lock().renewal_failure = failure;
                 }
-                None => self.lock_state().renewal_failure = None,
+                None => self.state.lock().renewal_failure = None,
             }
         }
     }
@@ -200,7 +197,7 @@ impl ProcessCertificates {
             let days = end.seconds_left / DAY_SECONDS;
             (days < days_min).then(|| format!("{what} ends in {days} days: {mend}"))
         });
-        let state = self.lock_state();
+        let state = self.state.lock();
         let reload = state
             .reload_failure
             .iter()

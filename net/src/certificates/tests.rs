@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 
 use super::process::is_due;
 use super::*;
-use crate::clock::system_clock;
 use crate::pki::{self, CertificateLifetimes};
 use crate::tls::PeerVerifier;
 use crate::{ProcessIdentity, TrustBundle};

@@ -6,10 +6,11 @@
 
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lru::LruCache;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::log_throttle::LogThrottle;
@@ -44,13 +45,9 @@ impl HandshakePlaces {
         Self { max, free: Arc::new(Semaphore::new(max)), known, refusal_log }
     }
 
-    fn lock_known(&self) -> MutexGuard<'_, LruCache<IpAddr, ()>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes an address known. It belongs to a peer that this process dials, or that has proved its identity.
     pub(crate) fn add_known_address(&self, address: IpAddr) {
-        self.lock_known().put(address.to_canonical(), ());
+        self.known.lock().put(address.to_canonical(), ());
     }
 
     /// Decides about a peer that wants to begin a handshake.
@@ -60,7 +57,7 @@ impl HandshakePlaces {
         if !is_proven && self.max.saturating_sub(free) >= quarter {
             return HandshakeAnswer::ProveAddress;
         }
-        let is_known = self.lock_known().get(&address.to_canonical()).is_some();
+        let is_known = self.known.lock().get(&address.to_canonical()).is_some();
         if free <= quarter && !is_known {
             if let Some(refused) = self.refusal_log.count_event() {
                 tracing::warn!(refused, "too many handshakes: unknown peers are refused");

@@ -1,14 +1,15 @@
 //! The simulated test network, under paused time and with moderate faults.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_net::identity::ProcessRole;
-use bailiwick_net::sim::network::{LinkFaults, SimIdentity, SimNetwork};
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity};
+use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
+use parking_lot::Mutex;
 
 use crate::world::World;
 
@@ -32,7 +33,7 @@ impl Default for InMemory {
 
 impl InMemory {
     fn pairs(&self, each: impl Fn(&NodeName, &NodeName)) {
-        let names = self.names.lock().unwrap();
+        let names = self.names.lock();
         for a in names.iter() {
             for b in names.iter().filter(|b| *b != a) {
                 each(a, b);
@@ -48,7 +49,7 @@ impl World for InMemory {
         ca: &str,
         again_at: Option<SocketAddr>,
     ) -> (Arc<dyn Transport>, SocketAddr) {
-        let mut names = self.names.lock().unwrap();
+        let mut names = self.names.lock();
         names.push(identity.name.clone());
         let port = 7000 + u16::try_from(names.len()).unwrap();
         let addr = again_at.unwrap_or_else(|| ([127, 0, 0, 1], port).into());

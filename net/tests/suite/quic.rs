@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::quic::{QuicConfig, QuicError, QuicTransport};
 use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::transport::Transport;
-use bailiwick_net::{ProcessIdentity, TaskSupervisor, TlsCredentials, TrustBundle};
+use bailiwick_net::{ProcessIdentity, TlsCredentials, TrustBundle};
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::net::UdpSocket;
 
@@ -141,7 +143,7 @@ impl World for OverQuic {
         ca: &str,
         again_at: Option<SocketAddr>,
     ) -> (Arc<dyn Transport>, SocketAddr) {
-        let old_addr = again_at.map(|gate| self.behind.lock().unwrap()[&gate]);
+        let old_addr = again_at.map(|gate| self.behind.lock()[&gate]);
         let addr = old_addr.unwrap_or_else(|| ([127, 0, 0, 1], 0).into());
         let transport = self.bind(identity, ca, addr).await;
         let real = transport.local_addr().unwrap();
@@ -149,7 +151,7 @@ impl World for OverQuic {
             Some(gate) => gate,
             None => self.relay(real).await,
         };
-        self.behind.lock().unwrap().insert(gate, real);
+        self.behind.lock().insert(gate, real);
         (Arc::new(transport), gate)
     }
 

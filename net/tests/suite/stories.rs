@@ -377,7 +377,7 @@ pub async fn too_many_calls_are_shed(world: impl World) {
 fn gated(
     member: &Member,
     link: &Arc<AnyLink>,
-) -> bailiwick_net::supervisor::TaskHandle<Result<Bytes, CallError>> {
+) -> bailiwick_base::supervisor::TaskHandle<Result<Bytes, CallError>> {
     let link = link.clone();
     let call = async move { link.call(control(GATED), &frame("slow"), LONG).await };
     member.tasks.spawn("call", call)

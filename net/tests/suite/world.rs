@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::backoff::DialBackoff;
 use bailiwick_core::ids::NodeId;
-use bailiwick_net::backoff::DialBackoff;
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{
-    AnyLink, ExpectedPeer, Mesh, MeshConfig, ProcessIdentity, RpcMethod, RpcTarget, TaskSupervisor,
+    AnyLink, ExpectedPeer, Mesh, MeshConfig, ProcessIdentity, RpcMethod, RpcTarget,
 };
 use bailiwick_proto::export::GlobalGroupFrame;
 use bytes::Bytes;

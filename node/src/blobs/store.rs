@@ -5,9 +5,9 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bailiwick_net::folder;
+use bailiwick_base::durable;
 use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::atomic_file::sync_parent;
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
 /// The number of bytes of a SHA-256 hash.
@@ -15,7 +15,7 @@ const HASH_BYTES: usize = 32;
 /// The number of bytes read at a time.
 const READ_BUFFER_BYTES: usize = 1 << 18;
 /// The extensions of unfinished files.
-const UNFINISHED_EXTENSIONS: [&str; 2] = ["part", "partial"];
+const UNFINISHED_EXTENSIONS: [&str; 2] = [durable::PARTIAL_EXTENSION, "partial"];
 
 /// Returns the SHA-256 hash of some bytes.
 #[must_use]
@@ -73,7 +73,7 @@ impl BlobStore {
     /// # Errors
     /// [`StoreError::Io`].
     pub fn open(path: &Path, extension: &'static str) -> Result<Self, StoreError> {
-        folder::create_dir(path).map_err(StoreError::io("create", path))?;
+        durable::create_dir(path).map_err(StoreError::io("create", path))?;
         for file in list_files(path)? {
             if UNFINISHED_EXTENSIONS.iter().any(|extension| has_extension(&file, extension)) {
                 fs::remove_file(&file).map_err(StoreError::io("remove", &file))?;
@@ -85,8 +85,7 @@ impl BlobStore {
     /// Returns the path of the file with that hash, whether or not the file exists.
     #[must_use]
     pub fn blob_path(&self, sha256: &[u8]) -> PathBuf {
-        let name: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
-        self.dir.join(name).with_extension(self.extension)
+        self.dir.join(HEXLOWER.encode(sha256)).with_extension(self.extension)
     }
 
     /// Returns an unused path in the folder, for a file that is about to be written.
@@ -122,8 +121,7 @@ impl BlobStore {
     pub fn commit_temp_file(&self, temp_path: &Path) -> Result<BlobId, StoreError> {
         let content = BlobId::from_file(temp_path)?;
         let path = self.blob_path(&content.sha256);
-        fs::rename(temp_path, &path).map_err(StoreError::io("rename to", &path))?;
-        sync_parent(&path)?;
+        durable::rename_file(temp_path, &path).map_err(StoreError::io("rename to", &path))?;
         Ok(content)
     }
 
@@ -216,9 +214,8 @@ impl BlobWriter {
             return Err(self.damaged_error("it is not what its name says"));
         }
         self.file.sync_all().map_err(StoreError::io("write", &self.temp_path))?;
-        fs::rename(&self.temp_path, &self.blob_path)
-            .map_err(StoreError::io("rename to", &self.blob_path))?;
-        sync_parent(&self.blob_path)
+        durable::rename_file(&self.temp_path, &self.blob_path)
+            .map_err(StoreError::io("rename to", &self.blob_path))
     }
 
     fn damaged_error(&self, reason: &str) -> StoreError {

@@ -3,7 +3,7 @@
 //! It is derived from the group's rows alone, so it can always be rebuilt.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
 use bailiwick_core::ids::ItemId;
@@ -15,6 +15,7 @@ use bailiwick_proto::validate::validate_item;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
+use parking_lot::{RwLock, RwLockReadGuard};
 use prost::Message as _;
 
 use super::inner::{CatalogState, ModelBinding};
@@ -42,7 +43,7 @@ impl ItemCatalog {
     /// Returns a consistent view for one request. Writers wait while it exists, so no code may hold it across
     /// an await.
     pub fn view(&self) -> CatalogView<'_> {
-        CatalogView(self.state.read().unwrap_or_else(PoisonError::into_inner))
+        CatalogView(self.state.read())
     }
 
     /// Returns the log index up to which the catalog is current.
@@ -85,13 +86,13 @@ impl ItemCatalog {
             item_neighbors: None,
             model,
         });
-        self.lock_state().bind_model(binding);
+        self.state.write().bind_model(binding);
     }
 
     /// Serves the lists of this domain beside `model`, whose item numbers they use. Does nothing
     /// if another model is served.
     pub fn serve_item_neighbors(&self, model: &Arc<ServedModel>, lists: Arc<HomeNeighbors>) {
-        if let Some(binding) = &mut self.lock_state().model_binding
+        if let Some(binding) = &mut self.state.write().model_binding
             && Arc::ptr_eq(&binding.model, model)
         {
             binding.item_neighbors = Some(lists);
@@ -110,12 +111,8 @@ impl ItemCatalog {
         Self { state: RwLock::new(state) }
     }
 
-    fn lock_state(&self) -> RwLockWriteGuard<'_, CatalogState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn apply_changes(&self, changed: &[(Bytes, Option<Bytes>)], applied: u64) {
-        let mut state = self.lock_state();
+        let mut state = self.state.write();
         // The vector space must exist before vectors are added to it.
         for (key, value) in changed.iter().filter(|(key, _)| key.as_ref() == SPACE_KEY) {
             state.apply_row(key, value.as_ref());
@@ -143,7 +140,7 @@ impl ItemCatalog {
             page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));
         }
         fresh.applied_index = applied;
-        let mut state = self.lock_state();
+        let mut state = self.state.write();
         let binding = state.model_binding.take();
         fresh.bind_model(binding);
         *state = fresh;

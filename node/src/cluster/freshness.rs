@@ -1,9 +1,9 @@
 //! The age of a replica's state, and of its leader's last message.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::environment::Clock;
@@ -42,16 +42,12 @@ impl Freshness {
         Self { clock, state: Mutex::default() }
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, FreshnessState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn now(&self) -> Moment {
         Moment { uptime: Instant::now(), wall: (self.clock)() }
     }
 
     pub(super) fn confirm(&self, moment: Moment) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         if state.confirmed.is_none_or(|known| known.uptime <= moment.uptime) {
             state.confirmed = Some(moment);
         }
@@ -59,7 +55,7 @@ impl Freshness {
 
     /// Returns the time since the last confirmation, by the clock that says more.
     pub(super) fn staleness(&self) -> Option<Duration> {
-        let confirmed = self.lock_state().confirmed?;
+        let confirmed = self.state.lock().confirmed?;
         let by_wall_clock = u64::try_from((self.clock)().0.saturating_sub(confirmed.wall.0));
         Some(
             confirmed
@@ -70,19 +66,19 @@ impl Freshness {
     }
 
     pub(super) fn hear_leader(&self) {
-        self.lock_state().leader_heard = Some(Instant::now());
+        self.state.lock().leader_heard = Some(Instant::now());
     }
 
     pub(super) fn was_leader_heard(&self, within: Duration) -> bool {
-        self.lock_state().leader_heard.is_some_and(|at| at.elapsed() <= within)
+        self.state.lock().leader_heard.is_some_and(|at| at.elapsed() <= within)
     }
 
     pub(super) fn record_read(&self, age: Duration) {
-        self.lock_state().last_read = Some((Instant::now(), age));
+        self.state.lock().last_read = Some((Instant::now(), age));
     }
 
     /// Returns the age of the state at the last read, if there was one within that time.
     pub(super) fn recent_read_age(&self, within: Duration) -> Option<Duration> {
-        self.lock_state().last_read.filter(|(at, _)| at.elapsed() <= within).map(|(_, age)| age)
+        self.state.lock().last_read.filter(|(at, _)| at.elapsed() <= within).map(|(_, age)| age)
     }
 }

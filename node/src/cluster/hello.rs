@@ -1,14 +1,15 @@
 //! Hellos: what nodes tell each other about themselves, at the start and every few seconds.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::stagger::join_staggered;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_net::stagger::join_staggered;
 use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
 use bailiwick_proto::peer::Hello;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::sleep;
 
@@ -35,14 +36,14 @@ pub struct PeerStatuses {
 impl PeerStatuses {
     /// Records the hello that a peer sent at `now`.
     pub fn record_hello(&self, site: NodeLocation, hello: Hello, now: UnixMillis) {
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.lock();
         peers.insert(site.node_id(), (site, hello, now));
     }
 
     /// Returns the latest hello of each peer.
     #[must_use]
     pub fn latest_hellos(&self) -> BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.peers.lock().clone()
     }
 
     /// Reads a value from a peer's latest hello and the time of its arrival.
@@ -51,13 +52,13 @@ impl PeerStatuses {
         peer: &NodeId,
         read: impl FnOnce(&Hello, UnixMillis) -> T,
     ) -> Option<T> {
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.lock();
         peers.get(peer).map(|(_, hello, at)| read(hello, *at))
     }
 
     /// Forgets a peer that has left the cluster.
     pub fn forget(&self, peer: &NodeId) {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner).remove(peer);
+        self.peers.lock().remove(peer);
     }
 
     /// Returns the median of the peers' clock skews in milliseconds, positive if their clocks are ahead of this

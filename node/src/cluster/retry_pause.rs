@@ -3,10 +3,11 @@
 //! After a failure openraft pauses before each request until one succeeds, however long ago the failure was. The first
 //! write after a follower's restart would then reach it too late for its reads. So the pause counts from the last try.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::network::Backoff;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -18,15 +19,14 @@ pub(super) struct RetryPause(Arc<Mutex<Option<Instant>>>);
 impl RetryPause {
     /// Lets the pause begin at the last try, if there was one.
     pub(super) fn count_from(&self, tried_at: Option<Instant>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-            tried_at.map(|at| at + RETRY_INTERVAL);
+        *self.0.lock() = tried_at.map(|at| at + RETRY_INTERVAL);
     }
 
     /// Returns the delays that openraft keeps after a failure: each time, what is left of the pause.
     pub(super) fn to_backoff(&self) -> Backoff {
         let end = Arc::clone(&self.0);
         Backoff::new(std::iter::repeat_with(move || {
-            let end = *end.lock().unwrap_or_else(PoisonError::into_inner);
+            let end = *end.lock();
             end.map_or(Duration::ZERO, |end| end.saturating_duration_since(Instant::now()))
         }))
     }

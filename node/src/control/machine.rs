@@ -1,6 +1,6 @@
 //! The state machine of the control group.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
@@ -19,6 +19,7 @@ use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, KeyValue, StateChange, StateMachine, StateView,
 };
 use bailiwick_raft::types::LogVersion;
+use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::proposal::needs_sixth_version;
@@ -90,13 +91,9 @@ impl ControlMachine {
         Self { state, refusals, ledger: Mutex::default() }
     }
 
-    fn lock_ledger(&self) -> MutexGuard<'_, Arc<Ledger>> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A leader could lower the log's version, so the first statement ends the unsigned time for good.
     fn needs_signatures(&self, at: CommandPosition) -> bool {
-        at.log_version >= LogVersion::FOURTH || self.lock_ledger().position() > 0
+        at.log_version >= LogVersion::FOURTH || self.ledger.lock().position() > 0
     }
 
     fn refuse(&self, at: CommandPosition, why: LedgerRefusal) -> Failure {
@@ -138,7 +135,7 @@ impl ControlMachine {
                     (Command::Circle(command), true) => learning::apply_circle_command(
                         &command,
                         signer,
-                        self.lock_ledger().domains().keys(),
+                        self.ledger.lock().domains().keys(),
                         at_ms,
                         view,
                     ),
@@ -159,7 +156,7 @@ impl ControlMachine {
             return Err(self.refuse(at, LedgerRefusal::Unsigned));
         }
         let (key, row) = write().map_err(refused_failure)?;
-        Arc::make_mut(&mut self.lock_ledger()).record_unsigned(&key, &row);
+        Arc::make_mut(&mut self.ledger.lock()).record_unsigned(&key, &row);
         Ok(())
     }
 
@@ -174,7 +171,7 @@ impl ControlMachine {
         {
             return Err(refused_failure("statements count once all nodes are upgraded"));
         }
-        let mut ledger = self.lock_ledger();
+        let mut ledger = self.ledger.lock();
         let entry = match ledger.judge(statement) {
             Ok(entry) => entry,
             Err(LedgerRefusal::AlreadyStated) => return Ok(()),
@@ -250,7 +247,7 @@ impl StateMachine for ControlMachine {
         &self,
         rows: &mut dyn Iterator<Item = Result<KeyValue, StoreError>>,
     ) -> Result<(), StoreError> {
-        let ledger = self.lock_ledger();
+        let ledger = self.ledger.lock();
         if ledger.position() == 0 || is_planted(Mutant::BelieveSnapshot) {
             return Ok(());
         }
@@ -263,7 +260,7 @@ impl StateMachine for ControlMachine {
     }
 
     fn on_applied(&self, change: StateChange<'_>, applied: u64) -> Result<(), StoreError> {
-        let mut ledger = self.lock_ledger();
+        let mut ledger = self.ledger.lock();
         match change {
             StateChange::Batch(rows) => self.state.apply_changes(rows, &ledger, applied),
             StateChange::FullReload(reader) => *ledger = self.state.reload(reader, applied)?,

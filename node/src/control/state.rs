@@ -1,7 +1,7 @@
 //! The cluster's state as a node knows it. It is derived from the control group's rows.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
@@ -13,6 +13,7 @@ use bailiwick_proto::store::{ControlRow, DomainLearning};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
+use parking_lot::RwLock;
 use prost::Message as _;
 
 use super::learning::adopt_shared_row;
@@ -107,7 +108,7 @@ impl ControlState {
     /// Returns the current view.
     #[must_use]
     pub fn view(&self) -> Arc<ControlView> {
-        self.view.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.view.read().clone()
     }
 
     /// Reads the view again from the group's rows, and returns its ledger. After an error, the view is as before.
@@ -138,7 +139,7 @@ impl ControlState {
         }
         let ledger = Arc::new(ledger);
         fresh.adopt_ledger(&ledger);
-        *self.view.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(fresh);
+        *self.view.write() = Arc::new(fresh);
         Ok(ledger)
     }
 
@@ -156,7 +157,7 @@ impl ControlState {
         if !Arc::ptr_eq(&next.ledger, ledger) {
             next.adopt_ledger(ledger);
         }
-        *self.view.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+        *self.view.write() = Arc::new(next);
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use bailiwick_proto::store::{Sealed, WrappedKey};
+use parking_lot::RwLock;
 
 use super::data_key::{DataKey, SealContext, open_bytes, seal_bytes};
 use super::error::SealError;
@@ -59,7 +59,7 @@ impl EpochKek {
 impl std::fmt::Debug for KekRing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("KekRing")
-            .field("epochs", &self.read_epochs().keys())
+            .field("epochs", &self.epochs.read().keys())
             .finish_non_exhaustive()
     }
 }
@@ -73,17 +73,13 @@ impl KekRing {
         Some(Self { epochs: RwLock::new(epochs.collect()), current_epoch: newest.into(), entropy })
     }
 
-    fn read_epochs(&self) -> RwLockReadGuard<'_, BTreeMap<u32, EpochKek>> {
-        self.epochs.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds the key of an epoch, without wrapping under it yet.
     ///
     /// # Errors
     /// [`SealError::WrongEpochKey`] if the ring has another key for the epoch.
     pub fn add_epoch(&self, epoch: u32, key: &SecretKey) -> Result<(), SealError> {
         let new = EpochKek::derive(epoch, key);
-        let mut epochs = self.epochs.write().unwrap_or_else(PoisonError::into_inner);
+        let mut epochs = self.epochs.write();
         let is_same =
             epochs.entry(epoch).or_insert_with(|| new.clone()).check_value == new.check_value;
         is_same.then_some(()).ok_or(SealError::WrongEpochKey { epoch })
@@ -97,16 +93,16 @@ impl KekRing {
     /// Returns the newest epoch that this node has a key for.
     #[must_use]
     pub fn newest_epoch(&self) -> u32 {
-        self.read_epochs().keys().next_back().copied().unwrap_or_default()
+        self.epochs.read().keys().next_back().copied().unwrap_or_default()
     }
 
     /// Returns a value for each epoch by which two nodes see whether they have the same key.
     pub(crate) fn check_values(&self) -> BTreeMap<u32, Vec<u8>> {
-        self.read_epochs().iter().map(|(epoch, key)| (*epoch, key.check_value.to_vec())).collect()
+        self.epochs.read().iter().map(|(epoch, key)| (*epoch, key.check_value.to_vec())).collect()
     }
 
     fn require_epoch(&self, epoch: u32) -> Result<EpochKek, SealError> {
-        let found = self.read_epochs().get(&epoch).cloned();
+        let found = self.epochs.read().get(&epoch).cloned();
         found.ok_or_else(|| SealError::UnknownEpoch { epoch, newest: self.newest_epoch() })
     }
 }
@@ -117,7 +113,7 @@ impl KeyRing for KekRing {
     }
 
     fn oldest_epoch(&self) -> u32 {
-        self.read_epochs().keys().next().copied().unwrap_or_default()
+        self.epochs.read().keys().next().copied().unwrap_or_default()
     }
 
     fn wrap_key(&self, key: &DataKey, context: &SealContext) -> Result<WrappedKey, SealError> {

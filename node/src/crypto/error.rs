@@ -20,7 +20,7 @@ pub enum SealError {
     },
     /// A key file can't be written.
     #[error(transparent)]
-    File(#[from] bailiwick_net::secret::FileError),
+    File(#[from] bailiwick_base::secret::FileError),
     /// The keys lie inside the data directory. They would be stolen, backed up and restored with the data.
     #[error(
         "the keys directory {keys} lies inside the data directory {data}: keep keys off the data disk"

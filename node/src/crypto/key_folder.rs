@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use bailiwick_net::{folder, secret};
+use bailiwick_base::{durable, secret};
 use bailiwick_proto::edge::{EpochKey, NodeSecrets};
 use ring::rand::SystemRandom;
 
@@ -130,7 +130,7 @@ impl KeyFolder {
     /// # Errors
     /// As [`KeyFolder::add_epoch`].
     pub async fn import_secrets(&self, secrets: &NodeSecrets) -> Result<(), SealError> {
-        folder::create_private_dir(&self.dir).map_err(SealError::io("create", &self.dir))?;
+        durable::create_private_dir(&self.dir).map_err(SealError::io("create", &self.dir))?;
         for (path, key) in [
             (self.dir.join(ROW_KEY_FILE), &secrets.row_key),
             (self.dir.join(RECEIPT_KEY_FILE), &secrets.receipt_key),

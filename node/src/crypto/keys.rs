@@ -10,12 +10,12 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use bailiwick_net::folder;
+use bailiwick_base::durable::{self, FileAccess};
 use ring::rand::SystemRandom;
 use ring::signature::KeyPair as _;
 use zeroize::Zeroizing;
@@ -54,7 +54,7 @@ pub fn create_domain_keys(dir: &Path) -> Result<[u8; 32], SealError> {
 /// # Errors
 /// As [`create_domain_keys`].
 pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32], SealError> {
-    folder::create_private_dir(dir).map_err(SealError::io("create", dir))?;
+    durable::create_private_dir(dir).map_err(SealError::io("create", dir))?;
     let entropy = SystemRandom::new();
     let public = receipt_public_key(seed)?;
     write_new_key(
@@ -64,7 +64,6 @@ pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32]
     write_new_key(&dir.join(ROW_KEY_FILE), &random_bytes::<32>(&entropy)?)?;
     write_new_key(&dir.join(RECEIPT_KEY_FILE), seed.expose_secret())?;
     write_new_key(&dir.join(RECEIPT_PUBLIC_KEY_FILE), &public)?;
-    sync_dir(dir)?;
     Ok(public)
 }
 
@@ -73,8 +72,7 @@ pub fn create_with_receipt_seed(dir: &Path, seed: &SecretKey) -> Result<[u8; 32]
 /// # Errors
 /// As [`create_domain_keys`].
 pub fn create_cluster_secret(file: &Path) -> Result<(), SealError> {
-    write_new_key(file, &random_bytes::<32>(&SystemRandom::new())?)?;
-    file.parent().map_or(Ok(()), sync_dir)
+    write_new_key(file, &random_bytes::<32>(&SystemRandom::new())?)
 }
 
 /// Reads a domain's keys.
@@ -172,19 +170,7 @@ pub(super) fn read_secret(path: &Path) -> Result<SecretKey, SealError> {
 }
 
 fn write_new_key(path: &Path, bytes: &[u8; 32]) -> Result<(), SealError> {
-    let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-        .map_err(SealError::io("create", path))?;
-    file.write_all(bytes).map_err(SealError::io("write", path))?;
-    file.sync_all().map_err(SealError::io("sync", path))
-}
-
-fn sync_dir(dir: &Path) -> Result<(), SealError> {
-    File::open(dir).and_then(|d| d.sync_all()).map_err(SealError::io("sync", dir))
+    durable::create_file(path, FileAccess::Private, bytes).map_err(SealError::io("create", path))
 }
 
 #[cfg(test)]

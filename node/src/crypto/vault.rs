@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bailiwick_net::secret;
-use bailiwick_net::token::parse_safe_url;
+use bailiwick_auth::parse_safe_url;
+use bailiwick_base::secret;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use schemars::JsonSchema;

@@ -21,13 +21,13 @@ mod search;
 mod writer;
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::TaskSupervisor;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::DecisionRecord;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use self::chain::ChainError;
@@ -92,7 +92,7 @@ impl DecisionLog {
                     .with_retry_after(RETRY_DELAY)
             }),
             Self::Inline(writer) => {
-                let mut writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut writer = writer.lock();
                 let written = writer.append(&record);
                 written.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))
             }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use bailiwick_base::durable;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::folder;
 use bailiwick_proto::store::DecisionRecord;
 use tokio::sync::mpsc;
 
@@ -63,9 +63,9 @@ impl LogFileName {
 impl DecisionLogWriter {
     pub(super) fn open(dir: &Path) -> Result<Self, ChainError> {
         let failed = ChainError::io(dir);
-        folder::create_dir(dir).map_err(&failed)?;
+        durable::create_dir(dir).map_err(&failed)?;
         // An earlier process may have been killed before the names of its files were durable.
-        sync_dir(dir).map_err(&failed)?;
+        durable::sync_dir(dir).map_err(&failed)?;
         let mut writer = Self {
             dir: dir.to_owned(),
             last_hash: ChainHash::default(),
@@ -136,16 +136,12 @@ impl DecisionLogWriter {
         let header = [FILE_HEADER, &self.last_hash].concat();
         file.write_all(&header)?;
         file.sync_all()?;
-        sync_dir(&self.dir)?;
+        durable::sync_dir(&self.dir)?;
         self.open_file = Some((file, u64::try_from(header.len()).unwrap_or(u64::MAX)));
         self.newest_file = Some(name);
         self.synced = true;
         Ok(())
     }
-}
-
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 fn list_log_files(dir: &Path) -> io::Result<Vec<LogFileName>> {

@@ -14,16 +14,15 @@ mod index;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::{fs, io};
 
+use bailiwick_base::durable::{self, FileAccess, PARTIAL_EXTENSION};
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::folder;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 
 pub use batch::BufferedBatch;
 use batch::{decode_file, encode_batch, unseal_batch};
@@ -36,7 +35,6 @@ use crate::users::RowCipher;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 const BATCH_EXTENSION: &str = "events";
-const PARTIAL_EXTENSION: &str = "part";
 const TORN_EXTENSION: &str = "torn";
 
 /// The outcome of delivering a batch.
@@ -97,7 +95,7 @@ impl EventBuffer {
         bounds: BufferBounds,
         offload: BlockingExecutor,
     ) -> Result<Self, BufferError> {
-        folder::create_private_dir(dir).map_err(BufferError::io("create", dir))?;
+        durable::create_private_dir(dir).map_err(BufferError::io("create", dir))?;
         let buffer = Self {
             dir: dir.to_owned(),
             bounds,
@@ -116,13 +114,13 @@ impl EventBuffer {
     /// Returns the present size of the buffer.
     #[must_use]
     pub fn usage(&self) -> BufferUsage {
-        self.lock_index().usage()
+        self.batch_index.lock().usage()
     }
 
     /// Returns the time at which the oldest buffered batch was received.
     #[must_use]
     pub fn oldest_received_at(&self) -> Option<UnixMillis> {
-        self.lock_index().oldest_received_at()
+        self.batch_index.lock().oldest_received_at()
     }
 
     /// Stores a batch for the group of `cipher`. When this returns, the batch survives a crash and a power cut. This
@@ -137,11 +135,11 @@ impl EventBuffer {
     ) -> Result<(), BufferError> {
         let bytes = encode_batch(cipher, batch)?;
         let size = byte_len(&bytes);
-        let id = self.lock_index().reserve_batch(batch.received_at, size, &self.bounds)?;
+        let id = self.batch_index.lock().reserve_batch(batch.received_at, size, &self.bounds)?;
         let written = self.write_file(id, &bytes);
         match written {
-            Ok(()) => self.lock_index().insert_written(id, size),
-            Err(_) => self.lock_index().release_space(size),
+            Ok(()) => self.batch_index.lock().insert_written(id, size),
+            Err(_) => self.batch_index.lock().release_space(size),
         }
         written
     }
@@ -215,12 +213,8 @@ impl EventBuffer {
         Ok(expired.len())
     }
 
-    fn lock_index(&self) -> MutexGuard<'_, BatchIndex> {
-        self.batch_index.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn batch_ids(&self) -> Vec<BatchId> {
-        self.lock_index().batch_ids()
+        self.batch_index.lock().batch_ids()
     }
 
     fn batch_path(&self, id: BatchId, extension: &str) -> PathBuf {
@@ -235,7 +229,7 @@ impl EventBuffer {
             PARTIAL_EXTENSION => fs::remove_file(&path).map_err(BufferError::io("remove", &path)),
             BATCH_EXTENSION => {
                 let bytes = fs::read(&path).map_err(BufferError::io("read", &path))?;
-                self.lock_index().insert_recovered(id, byte_len(&bytes));
+                self.batch_index.lock().insert_recovered(id, byte_len(&bytes));
                 decode_file(&bytes)
                     .map(drop)
                     .or_else(|error| self.handle_unreadable(id, error, &mut FlushReport::default()))
@@ -244,24 +238,13 @@ impl EventBuffer {
         }
     }
 
-    /// Writes and syncs a partial file, renames it and syncs the directory. So the batch is complete or absent.
+    /// Writes a batch durably. It is complete or absent.
     fn write_file(&self, id: BatchId, bytes: &[u8]) -> Result<(), BufferError> {
-        let (part, whole) =
-            (self.batch_path(id, PARTIAL_EXTENSION), self.batch_path(id, BATCH_EXTENSION));
-        let written = (|| {
-            let mut file =
-                OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&part, &whole)?;
-            File::open(&self.dir)?.sync_all()
-        })();
-        written.map_err(|source| {
-            // The batch is not acknowledged, so it must not be delivered either. A partial file that remains is
-            // removed at the next start.
-            let _ = fs::remove_file(&part);
-            let _ = fs::remove_file(&whole);
-            BufferError::Io { what: "write", path: whole, source }
+        let path = self.batch_path(id, BATCH_EXTENSION);
+        durable::replace_file(&path, FileAccess::Private, bytes).map_err(|source| {
+            // The batch is not acknowledged, so it must not be delivered either.
+            let _ = fs::remove_file(&path);
+            BufferError::Io { what: "write", path, source }
         })
     }
 
@@ -284,7 +267,7 @@ impl EventBuffer {
 
     fn remove_batch(&self, id: BatchId) -> Result<(), BufferError> {
         remove_if_present(&self.batch_path(id, BATCH_EXTENSION))?;
-        self.lock_index().remove(id);
+        self.batch_index.lock().remove(id);
         Ok(())
     }
 
@@ -302,7 +285,7 @@ impl EventBuffer {
             }
             ErrorAction::Forget => {
                 tracing::error!(%error, "buffered events are lost, because their file is gone");
-                self.lock_index().remove(id);
+                self.batch_index.lock().remove(id);
                 report.missing += 1;
             }
             ErrorAction::RetryLater => tracing::warn!(%error, "buffered events can't be read yet"),
@@ -316,7 +299,7 @@ impl EventBuffer {
             (self.batch_path(id, BATCH_EXTENSION), self.batch_path(id, TORN_EXTENSION));
         tracing::warn!(%error, file = %to.display(), "damaged buffered events are moved aside");
         fs::rename(&from, &to).map_err(BufferError::io("move aside", &from))?;
-        self.lock_index().remove(id);
+        self.batch_index.lock().remove(id);
         Ok(())
     }
 }
@@ -336,5 +319,5 @@ fn byte_len(bytes: &[u8]) -> u64 {
 }
 
 fn sync_dir(dir: &Path) -> Result<(), BufferError> {
-    File::open(dir).and_then(|d| d.sync_all()).map_err(BufferError::io("sync", dir))
+    durable::sync_dir(dir).map_err(BufferError::io("sync", dir))
 }

@@ -5,10 +5,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bailiwick_ann::{AnnError, LiveIndex, MergeReport};
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeName};
 use bailiwick_ledger::DomainSigner;
-use bailiwick_net::TaskSupervisor;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, GenerationManifest, NameGeneration};

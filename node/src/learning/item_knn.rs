@@ -2,12 +2,13 @@
 //! builds them for itself, and they never leave the domain.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::learning::{HomeNeighbors, InteractionMatrix};
 use bailiwick_proto::failure::Failure;
+use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::FederatedLearning;
@@ -27,20 +28,20 @@ impl NeighborListPositions {
     /// Log index of a group from which its users are in the item neighbors. `None` before the first build.
     #[must_use]
     pub fn get(&self, group: &GroupId) -> Option<u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(group).copied()
+        self.0.lock().get(group).copied()
     }
 
     /// Sets the positions before the first build. Until that build is served, it may include the users of this
     /// moment.
     fn init_if_empty(&self, from: &BTreeMap<GroupId, u64>) {
-        let mut made = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.0.lock();
         if made.is_empty() {
             made.clone_from(from);
         }
     }
 
     fn replace(&self, from: BTreeMap<GroupId, u64>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = from;
+        *self.0.lock() = from;
     }
 }
 

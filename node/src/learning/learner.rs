@@ -1,7 +1,7 @@
 //! The node's federated-learning service: its parts, and its answers to peers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -15,6 +15,7 @@ use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{CircleCommand, LearningRun};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
@@ -127,7 +128,7 @@ pub(crate) struct KeyOfferGuard {
 
 impl Drop for KeyOfferGuard {
     fn drop(&mut self) {
-        self.learning.lock_key_offers().remove(&self.session);
+        self.learning.key_offers.0.lock().remove(&self.session);
     }
 }
 
@@ -138,10 +139,6 @@ impl FederatedLearning {
         self.local_domain.domain()
     }
 
-    fn lock_key_offers(&self) -> std::sync::MutexGuard<'_, KeysBySession> {
-        self.key_offers.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Offers keys to the participants of a session until the guard is dropped. Each participant can fetch only its
     /// own.
     pub(crate) fn offer_keys(
@@ -149,7 +146,7 @@ impl FederatedLearning {
         session: SessionId,
         public: BTreeMap<DomainId, Vec<u8>>,
     ) -> Result<KeyOfferGuard, Failure> {
-        let mut offered = self.lock_key_offers();
+        let mut offered = self.key_offers.0.lock();
         if offered.len() >= SESSIONS_MAX || offered.contains_key(&session) {
             return Err(Failure::new(ErrorKind::Overloaded, "too many sessions of learning"));
         }
@@ -236,7 +233,7 @@ impl FederatedLearning {
         let request = LearnKeyRequest::decode(body);
         let request =
             request.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
-        let offered = self.lock_key_offers();
+        let offered = self.key_offers.0.lock();
         let session: Option<SessionId> = request.session.try_into().ok();
         let keys = session.and_then(|session| offered.get(&session));
         let public = keys.and_then(|keys| keys.get(from.domain())).cloned();

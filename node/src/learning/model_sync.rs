@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 use tokio::time::Instant;

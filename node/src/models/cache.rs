@@ -2,7 +2,9 @@
 //! them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::ServedModel;
 
@@ -18,7 +20,7 @@ pub(crate) fn load_shared_model<E>(
     sha256: &[u8],
     take: impl FnOnce(Option<Arc<ServedModel>>) -> Result<Option<Arc<ServedModel>>, E>,
 ) -> Result<Option<Arc<ServedModel>>, E> {
-    let mut shared = SHARED_MODELS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = SHARED_MODELS.lock();
     let taken = take(shared.get(sha256).and_then(Weak::upgrade))?;
     shared.retain(|_, model| model.strong_count() > 0);
     shared.extend(taken.iter().map(|model| (sha256.to_vec(), Arc::downgrade(model))));

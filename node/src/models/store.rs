@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bailiwick_core::limits;
 use bailiwick_proto::store::{ModelManifest, ModelOrigin};
 use bailiwick_raft::store::StoreError;
+use parking_lot::Mutex;
 
 use super::{ModelFile, ServedModel};
 use crate::blobs::{BlobId, BlobStore, sha256_of};
@@ -55,10 +56,6 @@ impl ModelStore {
         })
     }
 
-    fn lock_loaded(&self) -> std::sync::MutexGuard<'_, LoadedModels> {
-        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The model files.
     #[must_use]
     pub fn blob_store(&self) -> &Arc<BlobStore> {
@@ -89,7 +86,7 @@ impl ModelStore {
     /// # Errors
     /// [`StoreError::Io`].
     pub fn read(&self, manifest: &ModelManifest) -> Result<Option<ModelFile>, StoreError> {
-        let _turn = READ_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = READ_LOCK.lock();
         let Some(bytes) = self.read_verified(manifest)? else { return Ok(None) };
         match ModelFile::decode(&bytes) {
             Ok(model) => Ok(Some(model)),
@@ -143,10 +140,7 @@ impl ModelStore {
 
     /// Keeps a model or a card that is about to be written, while its run is under way.
     pub fn expect_file(&self, run: &[u8], sha256: &[u8]) {
-        self.expected_files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(sha256.to_vec(), run.to_vec());
+        self.expected_files.lock().insert(sha256.to_vec(), run.to_vec());
     }
 
     /// Removes other models from disk and memory. `list_used` returns the models to keep, and the run under way. No
@@ -158,12 +152,12 @@ impl ModelStore {
         &self,
         list_used: impl FnOnce() -> (Vec<ModelManifest>, Option<Vec<u8>>),
     ) -> Result<(), StoreError> {
-        let mut expected = self.expected_files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut expected = self.expected_files.lock();
         let (manifests, current_run) = list_used();
         expected.retain(|_, run| Some(&*run) == current_run.as_ref());
         let named = manifests.iter().flat_map(|manifest| [&manifest.sha256, &manifest.card_sha256]);
         let kept: Vec<&[u8]> = named.chain(expected.keys()).map(Vec::as_slice).collect();
-        self.lock_loaded().previous.take_if(|model| !kept.contains(&model.sha256()));
+        self.loaded.lock().previous.take_if(|model| !kept.contains(&model.sha256()));
         self.blob_store.retain_blobs(kept.iter().copied())?;
         self.card_store.retain_blobs(kept)
     }
@@ -171,18 +165,18 @@ impl ModelStore {
     /// The hash of the served model.
     #[must_use]
     pub fn served_hash(&self) -> Option<Vec<u8>> {
-        self.lock_loaded().served.as_ref().map(|model| model.sha256().to_vec())
+        self.loaded.lock().served.as_ref().map(|model| model.sha256().to_vec())
     }
 
     /// The served model.
     #[must_use]
     pub fn served_model(&self) -> Option<Arc<ServedModel>> {
-        self.lock_loaded().served.clone()
+        self.loaded.lock().served.clone()
     }
 
     /// Serves another model, or none. The one before stays in memory for a rollback.
     pub fn set_served(&self, model: Option<Arc<ServedModel>>) {
-        let mut loaded = self.lock_loaded();
+        let mut loaded = self.loaded.lock();
         let was = std::mem::replace(&mut loaded.served, model);
         if was.is_some() {
             loaded.previous = was;
@@ -192,6 +186,6 @@ impl ModelStore {
     /// The previous model, if it has this hash.
     #[must_use]
     pub fn previous_model(&self, sha256: &[u8]) -> Option<Arc<ServedModel>> {
-        self.lock_loaded().previous.clone().filter(|model| model.sha256() == sha256)
+        self.loaded.lock().previous.clone().filter(|model| model.sha256() == sha256)
     }
 }

@@ -3,14 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::ProcessIdentity;
-use bailiwick_net::TlsCredentials;
 use bailiwick_net::certificates::{
     CertificateAuthority, NewKey, read_credentials, write_credentials,
 };
-use bailiwick_net::clock::steady_ticks;
+use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_proto::edge::Credentials;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::NamedKey;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_net::certificates::{FILE_CHECK_INTERVAL, FileStamps};
-use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 

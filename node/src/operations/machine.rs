@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bailiwick_net::certificates::ProcessCertificates;
@@ -12,6 +12,7 @@ use bailiwick_net::{ProcessIdentity, SharedTrust};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::store::DataDir;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use ring::rand::SystemRandom;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use sha2::{Digest as _, Sha256};
@@ -146,10 +147,7 @@ impl LocalMachine {
 
     /// Replaces the warnings of one background check.
     pub(super) fn report(&self, topic: &'static str, warnings: impl IntoIterator<Item = String>) {
-        self.findings
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(topic, Vec::from_iter(warnings));
+        self.findings.lock().insert(topic, Vec::from_iter(warnings));
     }
 
     pub(crate) fn measure_disk(&self) -> Option<DiskSpace> {
@@ -171,8 +169,7 @@ impl LocalMachine {
                     .map(|why| NodeProblem::warning("certificates", why)),
             );
         }
-        for (topic, warnings) in self.findings.lock().unwrap_or_else(PoisonError::into_inner).iter()
-        {
+        for (topic, warnings) in self.findings.lock().iter() {
             found.extend(warnings.iter().map(|why| NodeProblem::warning(topic, why)));
         }
         found

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::atomic_file::{read_checked, write_checked};
+use bailiwick_raft::store::checked_file::{read_checked, write_checked};
 use bailiwick_raft::types::LogVersion;
 
 /// The file in the data directory with the version that an operator last finalized.

@@ -1,10 +1,11 @@
 //! The released popular items of a domain, summed over all its users groups.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The age at which a cached list is computed again.
@@ -29,7 +30,7 @@ impl PopularityCache {
         k_min: u32,
         groups: impl FnOnce() -> Vec<Vec<(ItemId, f64)>>,
     ) -> PopularItems {
-        let mut lists = self.lists.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lists = self.lists.lock();
         let now = Instant::now();
         match lists.get(&k_min) {
             Some((made, list)) if now.duration_since(*made) < CACHE_AGE_MAX => list.clone(),

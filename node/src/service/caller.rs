@@ -1,9 +1,9 @@
 //! The caller of a request, with the token verified on this node.
 
+use bailiwick_auth::{TokenScope, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
-use bailiwick_net::token::{TokenScope, VerifiedToken, check_access};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::Mesh;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
 use bailiwick_proto::v1::cluster_server::Cluster;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::TokenVerifier;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::{ApplicableLaw, Service};
 use bailiwick_net::ProcessIdentity;
-use bailiwick_net::token::TokenVerifier;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 

@@ -16,6 +16,7 @@ use bailiwick_net::Mesh;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
+use data_encoding::HEXLOWER;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use prost::Message as _;
@@ -51,7 +52,7 @@ impl ErasureReceiptId {
 
 impl std::fmt::Display for ErasureReceiptId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        HEXLOWER.encode_write(&self.0, f)
     }
 }
 

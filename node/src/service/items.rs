@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_ledger::DomainSigner;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, HideItem, PutItems};
+use bailiwick_proto::v1;
 use bailiwick_proto::v1::items_server::Items;
-use bailiwick_proto::validate::ItemRecord;
-use bailiwick_proto::{v1, validate};
+use bailiwick_proto::validate::{self, ItemRecord};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 use tonic::{Request, Response, Streaming};
@@ -123,7 +123,7 @@ impl CatalogService {
     /// Leaks a user's key into the catalog, for the planted bug [`bailiwick_raft::mutant::Mutant::TellAbroad`].
     #[cfg(any(feature = "mutants", debug_assertions))]
     pub(super) async fn tell_abroad(&self, user: &crate::crypto::UserKey) -> Result<(), Failure> {
-        let key: String = user.as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+        let key = data_encoding::HEXLOWER.encode(user.as_bytes());
         let item = v1::Item { item: format!("users-eu-{key}"), ..v1::Item::default() };
         let rows = vec![catalog::record_to_row(validate::validate_item(item)?)];
         self.change_catalog(Change::PutItems(PutItems { items: rows }), "a planted bug")

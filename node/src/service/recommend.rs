@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::pinned::Pinned;
@@ -9,7 +10,6 @@ use bailiwick_core::policy::{
     ApplicableLaw, Decision, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
 };
 use bailiwick_core::rng::CounterRng;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -12,6 +11,7 @@ use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceErasureRequest;
+use parking_lot::Mutex;
 
 use super::ErasureService;
 use super::remote_domain::FORMAT;
@@ -38,12 +38,8 @@ struct PendingSliceErasure {
 pub struct SliceErasureQueue(Mutex<BTreeMap<[u8; 32], PendingSliceErasure>>);
 
 impl SliceErasureQueue {
-    fn lock_queue(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], PendingSliceErasure>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn add(&self, receipt: [u8; 32], pending: PendingSliceErasure) {
-        let mut queue = self.lock_queue();
+        let mut queue = self.0.lock();
         if queue.len() < PENDING_ERASURES_MAX || queue.contains_key(&receipt) {
             queue.insert(receipt, pending);
         } else {
@@ -54,7 +50,7 @@ impl SliceErasureQueue {
     /// Records the domains that are left after a round with `token`. An entry that got a newer token meanwhile stays as
     /// it is, since the old token may have expired.
     fn record_round(&self, receipt: [u8; 32], token: &str, left: Vec<DomainId>) {
-        if let Entry::Occupied(mut entry) = self.lock_queue().entry(receipt)
+        if let Entry::Occupied(mut entry) = self.0.lock().entry(receipt)
             && entry.get().token == token
         {
             match left.is_empty() {
@@ -86,7 +82,7 @@ impl ErasureService {
 
     /// Asks every domain in the queue once to erase its slice.
     pub async fn run_slice_erasures(&self) {
-        let queued = self.slice_erasures.lock_queue().clone();
+        let queued = self.slice_erasures.0.lock().clone();
         for (receipt, pending) in queued {
             let mut left = Vec::new();
             for domain in &pending.domains {
@@ -178,7 +174,7 @@ mod tests {
     fn a_newer_token_stays_in_the_queue() {
         let queue = SliceErasureQueue::default();
         let entry = |receipt: u8| {
-            let queue = queue.lock_queue();
+            let queue = queue.0.lock();
             queue.get(&[receipt; 32]).map(|found| (found.token.clone(), found.domains.len()))
         };
         for receipt in [1, 2] {

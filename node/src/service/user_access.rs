@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use bailiwick_auth::check_access;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::SharedTrust;
-use bailiwick_net::VerifiedPeer;
-use bailiwick_net::token::check_access;
+use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::AccessRule;
 use bailiwick_proto::store::UsersRefusal;

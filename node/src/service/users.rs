@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use bailiwick_auth::TokenVerifier;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_net::Mesh;
-use bailiwick_net::token::TokenVerifier;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::error::StartError;

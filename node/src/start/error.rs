@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bailiwick_auth::TokenSetupError;
+use bailiwick_base::secret::FileError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::quic::QuicError;
-use bailiwick_net::secret::FileError;
 use bailiwick_net::tls::TlsError;
-use bailiwick_net::token::TokenSetupError;
 use bailiwick_raft::adapter::state_machine::GroupOpenError;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::data_dir::DataDirError;

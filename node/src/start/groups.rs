@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::TokenVerifier;
+use bailiwick_base::{TaskSupervisor, durable};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
-use bailiwick_net::folder;
-use bailiwick_net::token::TokenVerifier;
-use bailiwick_net::{Mesh, ProcessIdentity, TaskSupervisor};
+use bailiwick_net::{Mesh, ProcessIdentity};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::adapter::config;
@@ -289,7 +289,7 @@ impl StartContext<'_> {
             .map(|id| (id.clone(), Self::build_state_machine(derived, &id)))
             .collect();
         let opened = offload.call(move || {
-            folder::create_dir(&path).map_err(StoreError::io("create", &path))?;
+            durable::create_dir(&path).map_err(StoreError::io("create", &path))?;
             let dir = DataDir::open(&path, &cluster, &name)?;
             let log = WriteAheadLog::open(device, &dir.log_path(), dir.id(), log_options)?;
             let cache_bytes = cache.unwrap_or(StoreOptions::default().cache_bytes);

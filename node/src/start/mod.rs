@@ -18,14 +18,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::TokenVerifier;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
-use bailiwick_net::token::TokenVerifier;
 use bailiwick_net::transport::Transport;
-use bailiwick_net::{
-    Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TaskSupervisor, TrustBundle,
-};
+use bailiwick_net::{Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TrustBundle};
 use futures::future::join_all;
 use tokio::net::TcpListener;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::NodeId;
-use bailiwick_net::TaskSupervisor;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::types::GroupMember;
 use futures::FutureExt as _;

@@ -4,13 +4,14 @@
 //! decides which events an erasure covers. Neither can be taken back. So a node with a wrong clock must not stamp
 //! commands.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::cluster::PeerStatuses;
@@ -91,7 +92,7 @@ impl ClockMonitor {
     /// Returns how far the median of all clocks is ahead of this node's clock, in milliseconds.
     fn median_skew_ms(&self) -> Result<i64, Failure> {
         let reading = ClockReading { time: (self.clock)(), uptime: Instant::now() };
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if reading.jump_ms_since(state.last_reading).abs() > RIGHT_CLOCK_SKEW_MS_MAX {
             (state.jumped_at, state.measured) = (Some(reading), None);
         }

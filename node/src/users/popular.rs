@@ -1,12 +1,12 @@
 //! The popular items of a group. They are kept in memory, and released only for at least `k_min` users.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{PoisonError, RwLock};
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_proto::store::CounterRow;
 use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use super::counters::{DAY_MS, decayed};
 use super::schema::{UsersRowKind, counter_key_to_item};
@@ -106,7 +106,7 @@ impl ItemPopularity {
     /// as of the newest day that this group counted on.
     #[must_use]
     pub fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
-        self.ranking.read().unwrap_or_else(PoisonError::into_inner).top_items(k_min, most)
+        self.ranking.read().top_items(k_min, most)
     }
 
     /// Updates the counters from the rows that a batch wrote.
@@ -114,7 +114,7 @@ impl ItemPopularity {
         let counters = rows
             .iter()
             .filter(|(key, _)| UsersRowKind::from_key(key) == Some(UsersRowKind::Counter));
-        let mut ranking = self.ranking.write().unwrap_or_else(PoisonError::into_inner);
+        let mut ranking = self.ranking.write();
         for (key, value) in counters {
             if let Some(item) = counter_key_to_item(key) {
                 ranking.set_counter(item, value.as_deref().and_then(decode_counter));
@@ -145,7 +145,7 @@ impl ItemPopularity {
                 }
             }
         }
-        *self.ranking.write().unwrap_or_else(PoisonError::into_inner) = ranking;
+        *self.ranking.write() = ranking;
     }
 }
 

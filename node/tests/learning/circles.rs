@@ -85,7 +85,7 @@ async fn a_tap_on_all_links_finds_nothing_learned_at_the_border_of_a_circle() {
             is_given
         );
     }
-    let frames = std::mem::take(&mut *tap.lock().unwrap());
+    let frames = std::mem::take(&mut *tap.lock());
     let (of_eu, inside): (Vec<_>, Vec<_>) =
         frames.iter().partition(|frame| frame.domains.contains(&"eu".into()));
     assert_eq!(find_learned_data(&inside), [true; 4], "the tap is blind");
@@ -167,7 +167,7 @@ async fn only_enough_noise_widens_a_circle_whatever_another_domain_claims() {
     };
     world.components(US).learning.propose_action(Action::Start(start)).await.unwrap();
     until("the false run ends", || has_failed(&world, EU)).await;
-    assert_eq!(find_learned_data(&tap.lock().unwrap().iter().collect::<Vec<_>>()), [false; 4]);
+    assert_eq!(find_learned_data(&tap.lock().iter().collect::<Vec<_>>()), [false; 4]);
 
     world.start_run(wide(Some(8.0))).await;
     let status = world.until_served("a model of all", |status| status.active.is_some()).await;

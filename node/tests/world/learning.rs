@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bailiwick_node::learning::RetrainingSchedule;
@@ -13,6 +13,7 @@ use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{ClaimRun, LearningRun};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::learning_server::Learning as _;
+use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::{HOMES, TestCluster, request};
@@ -79,7 +80,7 @@ impl TestCluster {
         self.net.set_frame_tap(Box::new(move |from, to, bytes| {
             if from.domain != to.domain {
                 let domains = [from.domain.to_string(), to.domain.to_string()];
-                seen.lock().unwrap().push(TappedFrame { domains, bytes: bytes.to_vec() });
+                seen.lock().push(TappedFrame { domains, bytes: bytes.to_vec() });
             }
         }));
         tapped

@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
+use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{DomainId, NodeName, UnixMillis};
 use bailiwick_core::policy::{AgeBand, Service};
-use bailiwick_net::sim::network::{LinkFaults, SimIdentity, SimNetwork};
-use bailiwick_net::token::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_net::trust::DomainTrust;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TaskSupervisor, TrustBundle};
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig};
 use bailiwick_node::crypto::{SecretKey, keys};
@@ -34,6 +34,7 @@ use bailiwick_proto::v1::items_server::Items as _;
 use bailiwick_proto::v1::person_server::Person as _;
 use bailiwick_proto::v1::recommendations_server::Recommendations as _;
 use bailiwick_proto::{edge, v1};
+use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
 use tonic::Request;
 
 const NODES: [(&str, &str); 4] =

@@ -4,14 +4,14 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use bailiwick_base::durable;
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::log_reserve::LogReserve;
 use super::part::PartFile;
 use crate::snapshot::{SnapshotFile, TRAILER_BYTES};
-use crate::store::atomic_file::{sync_directory, sync_parent};
 use crate::store::error::StoreError;
 
 /// The directory of one group's snapshots.
@@ -36,7 +36,10 @@ impl SnapshotDir {
         fs::create_dir_all(path).map_err(StoreError::io("create", path))?;
         // The log is purged up to a snapshot. So its name must be durable in the group's directory, in `snapshots/` and
         // in the data directory. An earlier process may have been killed before it was.
-        path.ancestors().take(3).try_for_each(sync_directory)?;
+        path.ancestors()
+            .take(3)
+            .try_for_each(durable::sync_dir)
+            .map_err(StoreError::io("sync", &path))?;
         let (mut numbers, mut next) = (Vec::new(), 1);
         for entry in fs::read_dir(path).map_err(StoreError::io("list", path))? {
             let file = entry.map_err(StoreError::io("list", path))?.path();
@@ -53,7 +56,7 @@ impl SnapshotDir {
         let (next, current) = (AtomicU64::new(next), Mutex::new(None));
         let dir = Self { path: path.to_owned(), next, current, log_reserve };
         let current = dir.latest_valid(&numbers)?;
-        *dir.current.lock().unwrap_or_else(PoisonError::into_inner) = current;
+        *dir.current.lock() = current;
         Ok(dir)
     }
 
@@ -84,7 +87,7 @@ impl SnapshotDir {
 
     /// Returns the current snapshot.
     pub(crate) fn current(&self) -> Option<SnapshotFile> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current.lock().clone()
     }
 
     fn next_part_path(&self) -> PathBuf {
@@ -126,13 +129,13 @@ impl SnapshotDir {
 
     /// Makes a complete and durable file the current snapshot, durably, and removes the old one.
     pub(crate) fn make_current(&self, mut file: SnapshotFile) -> Result<SnapshotFile, StoreError> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if let Some(same) = current.as_ref().filter(|c| c.path == file.path) {
             return Ok(same.clone());
         }
         let path = self.snapshot_path(self.next.fetch_add(1, Ordering::Relaxed));
         fs::rename(&file.path, &path).map_err(StoreError::io("rename", &file.path))?;
-        if let Err(error) = sync_parent(&path) {
+        if let Err(error) = durable::sync_parent(&path).map_err(StoreError::io("sync", &path)) {
             remove_if_exists(&path)?;
             return Err(error);
         }

@@ -11,7 +11,7 @@ use prost::Message;
 use super::error::StoreError;
 use super::set_hash::SetHash;
 use super::state::AppliedState;
-use crate::store::atomic_file::{read_checked, write_checked};
+use crate::store::checked_file::{read_checked, write_checked};
 use crate::types::LogId;
 
 /// The version that this build writes, and the newest that it reads.

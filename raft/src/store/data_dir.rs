@@ -17,12 +17,13 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bailiwick_base::durable;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, GroupId, NodeName};
 use prost::Message;
 
 use super::error::StoreError;
-use crate::store::atomic_file::{read_checked, sync_directory, sync_parent, write_checked};
+use crate::store::checked_file::{read_checked, write_checked};
 use crate::types::RaftId;
 
 /// The layout version that this build creates, and the newest that it opens.
@@ -136,7 +137,7 @@ impl DataDir {
         }
         let meta = path.join("meta");
         // An earlier process may have been killed before the file's name was durable.
-        sync_parent(&meta)?;
+        durable::sync_parent(&meta).map_err(StoreError::io("sync", &meta))?;
         let form = read_meta(&meta)?.map_or_else(|| create_meta(path, cluster, node), Ok)?;
         check_meta(path, &form, cluster, node)?;
         let id = form.directory.as_slice().try_into().map_err(|_| StoreError::Damaged {
@@ -217,7 +218,7 @@ fn move_member(path: &Path) -> Result<PathBuf, StoreError> {
     let target = path.join(UNFINISHED_MOVE);
     fs::create_dir_all(&target).map_err(StoreError::io("create", &target))?;
     // From here on, every start resumes the move. A member without its log could vote twice in a term.
-    sync_directory(path)?;
+    durable::sync_dir(path).map_err(StoreError::io("sync", path))?;
     for name in MEMBER_ENTRIES {
         let entry = path.join(name);
         match fs::rename(&entry, target.join(name)) {
@@ -227,12 +228,12 @@ fn move_member(path: &Path) -> Result<PathBuf, StoreError> {
             _ => {}
         }
     }
-    sync_directory(&target)?;
-    sync_directory(path)?;
+    durable::sync_dir(&target).map_err(StoreError::io("sync", &target))?;
+    durable::sync_dir(path).map_err(StoreError::io("sync", path))?;
     let free = (1_u32..).map(|n| path.join(format!("lost-{n}"))).find(|aside| !aside.exists());
     let aside = free.unwrap_or_else(|| path.join("lost"));
     fs::rename(&target, &aside).map_err(StoreError::io("rename", &target))?;
-    sync_directory(path)?;
+    durable::sync_dir(path).map_err(StoreError::io("sync", path))?;
     Ok(aside)
 }
 
@@ -274,7 +275,7 @@ fn create_meta(
         directory: rand::random::<DirectoryId>().to_vec(),
     };
     write_checked(&path.join("meta"), &form.encode_to_vec())?;
-    sync_parent(path)?;
+    durable::sync_parent(path).map_err(StoreError::io("sync", path))?;
     Ok(form)
 }
 

@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use bailiwick_base::durable;
 use bytes::Bytes;
 
-use super::atomic_file::sync_parent;
 use super::error::StoreError;
 use super::rows::KeyValue;
 use super::view::{KeyRange, RowChange};
@@ -111,7 +111,7 @@ impl StateDatabase {
         };
         let db = opened.map_err(convert_sled_error("open"))?;
         // sled does not make the names of its files durable.
-        sync_parent(&file_path)?;
+        durable::sync_parent(&file_path).map_err(StoreError::io("sync", &file_path))?;
         let file = File::open(&file_path).map_err(StoreError::io("open", &file_path))?;
         Ok(Self { db, file, path: file_path })
     }

@@ -1,9 +1,10 @@
 //! The applied state of one group. One applier writes it, many readers read it, and one scan at a time copies it.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 use tokio::sync::watch;
 
 use super::engine::{DatabaseTree, StateDatabase};
@@ -100,7 +101,7 @@ pub(crate) fn generation_key(group: &GroupId) -> String {
 
 impl GroupStoreInner {
     fn active_tree(&self) -> ActiveTree {
-        self.active_tree.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.active_tree.read().clone()
     }
 
     /// Reads from the tree in use. The installation of a snapshot exchanges the tree or its patch. A read that was under
@@ -119,13 +120,13 @@ impl GroupStoreInner {
     }
 
     fn exchange_tree(&self, change: impl FnOnce(&mut ActiveTree)) {
-        let mut active = self.active_tree.write().unwrap_or_else(PoisonError::into_inner);
+        let mut active = self.active_tree.write();
         change(&mut active);
         active.exchanges += 1;
     }
 
     pub(crate) fn lock_write_state(&self) -> MutexGuard<'_, WriteState> {
-        self.write_state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.write_state.lock()
     }
 
     pub(crate) fn applied_state(&self) -> AppliedState {

@@ -3,8 +3,8 @@
 //! sled holds only what can be rebuilt. Each time it is opened, it is checked against its own hash and the last
 //! checkpoint. If a check fails, the database is moved aside, and rebuilt from snapshot and log.
 
-pub mod atomic_file;
 pub mod blocking;
+pub mod checked_file;
 pub mod checkpoint;
 pub mod data_dir;
 mod engine;

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Bound;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
+use parking_lot::Mutex;
 
 use super::checkpoint::{self, CheckpointEntries};
 use super::data_dir::DataDir;
@@ -126,7 +127,7 @@ impl StateStore {
     /// # Errors
     /// [`StoreError`] when the database fails.
     pub fn open_group(&self, id: &GroupId) -> Result<GroupStore, StoreError> {
-        let mut groups = self.lock_groups();
+        let mut groups = self.inner.groups.lock();
         if let Some(group) = groups.get(id) {
             return Ok(group.clone());
         }
@@ -141,7 +142,7 @@ impl StateStore {
     /// # Errors
     /// [`StoreError`] when the database fails.
     pub fn remove_group(&self, id: &GroupId) -> Result<(), StoreError> {
-        self.lock_groups().remove(id);
+        self.inner.groups.lock().remove(id);
         self.write_checkpoint()?;
         let engine = &self.inner.engine;
         let prefix = format!("{id}/");
@@ -165,9 +166,9 @@ impl StateStore {
     /// # Errors
     /// [`StoreError`] when the state could not be made durable. The old record then stays.
     pub fn write_checkpoint(&self) -> Result<(), StoreError> {
-        let _one = self.inner.checkpoint_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self.inner.checkpoint_lock.lock();
         // The positions are taken first. So the flushed state is at least as new as they say.
-        let groups: Vec<GroupStore> = self.lock_groups().values().cloned().collect();
+        let groups: Vec<GroupStore> = self.inner.groups.lock().values().cloned().collect();
         let entries = groups
             .iter()
             .filter_map(|group| {
@@ -176,10 +177,6 @@ impl StateStore {
             .collect();
         self.inner.engine.flush_durably()?;
         checkpoint::write(&self.inner.dir.checkpoint_path(), &entries)
-    }
-
-    fn lock_groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupStore>> {
-        self.inner.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::MutexGuard;
 
 use super::error::StoreError;
 use super::group::{GroupStoreInner, WriteState};
@@ -47,8 +48,9 @@ impl ScanOverlay {
     pub(crate) fn wait_for_room(group: &GroupStoreInner) -> MutexGuard<'_, WriteState> {
         let full =
             |w: &mut WriteState| w.overlay.as_ref().is_some_and(|o| o.bytes > OVERLAY_BYTES_MAX);
-        let waited = group.overlay_room.wait_while(group.lock_write_state(), full);
-        waited.unwrap_or_else(PoisonError::into_inner)
+        let mut state = group.lock_write_state();
+        group.overlay_room.wait_while(&mut state, full);
+        state
     }
 
     /// Takes out the old values up to and including `upto`, or all of them if `upto` is absent.

@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 /// The hash of a set of rows.
@@ -78,7 +79,7 @@ fn row_hash(key: &[u8], value: &[u8]) -> [u64; 4] {
 
 impl fmt::Display for SetHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_bytes().iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        HEXLOWER.encode_write(&self.to_bytes(), f)
     }
 }
 

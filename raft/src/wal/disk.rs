@@ -1,4 +1,4 @@
-//! The interface to the file system. The real disk is here, and a simulated one in [`super::sim`].
+//! The interface to the file system. The real disk is here, and a simulated one in `bailiwick-testkit`.
 
 use std::fmt::Debug;
 use std::fs::{self, File};
@@ -132,7 +132,7 @@ impl FileSystem for RealDisk {
 
     fn sync_dir(&self, directory: &Path) -> io::Result<()> {
         match self.sync_mode {
-            SyncMode::Real => File::open(directory)?.sync_all(),
+            SyncMode::Real => bailiwick_base::durable::sync_dir(directory),
             SyncMode::Skipped => Ok(()),
         }
     }

@@ -13,7 +13,6 @@ mod replay;
 mod segment;
 pub mod segment_log;
 mod shared;
-pub mod sim;
 mod writer;
 
 pub use disk::{FileSystem, RealDisk, SyncMode};

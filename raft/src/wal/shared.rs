@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{Notify, Semaphore};
 
 use super::LogPosition;
@@ -120,7 +121,7 @@ impl SharedLog {
     }
 
     pub(crate) fn lock_state(&self) -> MutexGuard<'_, SharedLogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn lock_healthy(&self) -> Result<MutexGuard<'_, SharedLogState>, LogError> {
@@ -139,7 +140,7 @@ impl SharedLog {
     pub(crate) fn wake_writer(&self, state: MutexGuard<'_, SharedLogState>) {
         drop(state);
         match self.mode {
-            WriterMode::Thread => self.work.notify_one(),
+            WriterMode::Thread => _ = self.work.notify_one(),
             WriterMode::Inline => self.write_batch(),
             WriterMode::Manual => self.work_available.notify_one(),
         }
@@ -147,7 +148,7 @@ impl SharedLog {
 
     /// Writes everything that is queued, as one batch, and acknowledges it.
     pub(crate) fn write_batch(&self) {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writer = self.writer.lock();
         let (writes, fault) = {
             let mut state = self.lock_state();
             state.removals = 0;
@@ -232,8 +233,8 @@ impl SharedLog {
     /// Waits for work. Returns `false` once the log is closed and nothing is queued.
     fn wait_for_work(&self) -> bool {
         let idle = |state: &mut SharedLogState| state.queue.is_empty() && !state.closing;
-        let state =
-            self.work.wait_while(self.lock_state(), idle).unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock_state();
+        self.work.wait_while(&mut state, idle);
         !state.queue.is_empty()
     }
 

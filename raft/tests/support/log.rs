@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
-use bailiwick_raft::wal::sim::SimDisk;
 use bailiwick_raft::wal::{
     DurabilityCallback, LogEntry, LogError, LogOptions, LogPosition, WriteAheadLog, WriterMode,
 };
+use bailiwick_testkit::disk::SimDisk;
 
 pub const DIR: &str = "/log";
 pub const ID: [u8; 16] = [7; 16];

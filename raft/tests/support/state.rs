@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
@@ -20,6 +20,7 @@ use bailiwick_raft::types::{
 use bailiwick_raft::wal::{LogOptions, RealDisk, SyncMode, WriteAheadLog};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StorageHelper};
+use parking_lot::Mutex;
 
 pub const GROUP: &str = "users-eu-0";
 
@@ -54,7 +55,7 @@ impl StateMachine for Lines {
     }
 
     fn on_applied(&self, change: StateChange<'_>, _: u64) -> Result<(), StoreError> {
-        let mut reported = self.told.lock().unwrap();
+        let mut reported = self.told.lock();
         match change {
             StateChange::Batch(rows) => rows.iter().for_each(|(key, value)| {
                 match value {
@@ -162,7 +163,7 @@ impl Node {
 
     /// Everything that must be equal after a rebuild.
     pub fn summary(&self) -> (BTreeMap<Vec<u8>, Vec<u8>>, String) {
-        assert_eq!(self.rows(), *self.lines.told.lock().unwrap(), "memory has fallen behind");
+        assert_eq!(self.rows(), *self.lines.told.lock(), "memory has fallen behind");
         let state = self.machine.reader().applied_state();
         assert_eq!(*self.machine.reader().watch_applied_index().borrow(), state.applied_index());
         (self.rows(), format!("{state:?}"))

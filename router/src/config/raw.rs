@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bailiwick_net::config_file::read_config_file;
-use bailiwick_net::token::RawTokens;
+use bailiwick_auth::RawTokens;
+use bailiwick_base::config_file::read_config_file;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

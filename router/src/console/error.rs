@@ -1,7 +1,7 @@
 //! The reasons why the console shows a problem instead of a page. None holds a token.
 
 use axum::response::{Html, IntoResponse, Response};
-use bailiwick_net::token::LoginError;
+use bailiwick_auth::LoginError;
 use bailiwick_pages::{SiteKind, render_problem};
 use bailiwick_proto::failure::Failure;
 use http::StatusCode;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
+use bailiwick_auth::{LoginClient, LoginError, TokenScope, VerifiedToken};
 use bailiwick_ledger::sha256_hex;
-use bailiwick_net::token::{LoginClient, LoginError, TokenScope, VerifiedToken};
 use bailiwick_pages::console::{PageQuery, StaffLogin, render_login};
 use bailiwick_proto::failure::Failure;
 use http::header::{AUTHORIZATION, SET_COOKIE};

@@ -1,11 +1,12 @@
 //! The logins that this router keeps in memory. A browser holds only a random id, never a token.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_ledger::sha256_hex;
 use bailiwick_pages::console::StaffLogin;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(8 * 3600);
@@ -42,7 +43,7 @@ pub(super) fn generate_secret() -> String {
 
 impl SessionStore {
     fn lock_living(&self) -> MutexGuard<'_, Vec<SessionEntry>> {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.lock();
         entries.retain(|entry| entry.began.elapsed() < SESSION_LIFETIME);
         entries
     }

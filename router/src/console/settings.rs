@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bailiwick_net::secret;
-use bailiwick_net::token::{LoginClient, LoginSettings};
+use bailiwick_auth::{LoginClient, LoginSettings};
+use bailiwick_base::secret;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 

@@ -1,15 +1,15 @@
 //! A test rig: scripted nodes over plain TCP, a router in front of them, and tokens.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::middleware::{Next, from_fn};
+use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{AgeBand, Service};
-use bailiwick_net::token::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_proto::bytes_codec::BytesCodec;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::read_caller;
@@ -21,6 +21,7 @@ use bailiwick_proto::{edge, v1};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use prost::Message;
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -67,11 +68,11 @@ pub(super) struct FakeNode {
 
 impl FakeNode {
     pub(super) fn set(&self, script: Script) {
-        *self.script.lock().unwrap() = script;
+        *self.script.lock() = script;
     }
 
     pub(super) fn seen(&self) -> Vec<Seen> {
-        self.seen.lock().unwrap().clone()
+        self.seen.lock().clone()
     }
 
     pub(super) fn make_old(&self) {
@@ -83,7 +84,7 @@ impl FakeNode {
     }
 
     async fn act(&self) -> Result<(), Status> {
-        let script = self.script.lock().unwrap().clone();
+        let script = self.script.lock().clone();
         match script {
             Script::Answer | Script::NoLease => Ok(()),
             Script::Hang => std::future::pending().await,
@@ -132,7 +133,7 @@ impl FakeNode {
             Operation::PutItems => (messages.len(), put_items(messages)),
             _ => (0, Bytes::new()),
         };
-        self.seen.lock().unwrap().push(Seen { method: operation.name(), caller, items });
+        self.seen.lock().push(Seen { method: operation.name(), caller, items });
         self.act().await?;
         Ok(answer)
     }
@@ -242,8 +243,8 @@ impl Node for FakeNode {
         request: Request<edge::GetTopologyCall>,
     ) -> Result<Response<edge::Topology>, Status> {
         self.act().await?;
-        let mut topology = self.topology.lock().unwrap().clone();
-        if matches!(*self.script.lock().unwrap(), Script::NoLease) {
+        let mut topology = self.topology.lock().clone();
+        if matches!(*self.script.lock(), Script::NoLease) {
             topology.lease_ms = 0;
         }
         if request.get_ref().known_version == topology.version {
@@ -353,7 +354,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             unknown_calls: Arc::default(),
             topology: Arc::clone(&topology),
         };
-        topology.lock().unwrap().nodes.push(edge::TopologyNode {
+        topology.lock().nodes.push(edge::TopologyNode {
             draining: false,
             name: name.to_owned(),
             domain: node.at.site.domain.to_string(),
@@ -483,5 +484,5 @@ impl Rig {
 }
 
 pub(super) fn now() -> UnixMillis {
-    bailiwick_net::clock::system_clock()
+    bailiwick_base::clock::system_clock()
 }

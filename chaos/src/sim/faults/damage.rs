@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
-use bailiwick_raft::wal::sim::DiskCall;
+use bailiwick_testkit::disk::DiskCall;
 use rand::Rng as _;
 
 use super::{DataLoss, FaultInjector, FaultKind, SimCluster, SimError};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_net::sim::network::LinkFaults;
+use bailiwick_testkit::network::LinkFaults;
 use rand::Rng as _;
 
 use super::{FaultInjector, FaultKind, SimCluster};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::secret;
 use bailiwick_core::ids::{NodeName, UnixMillis};
-use bailiwick_net::secret;
 use bailiwick_node::cluster::plan_recovery;
 use bailiwick_node::crypto::{KeyRing as _, SecretKey};
 use bailiwick_node::start::NodeCore;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_node::config as node_config;
 use bailiwick_node::start::Node;
 use bailiwick_router::{Router, RouterResources};

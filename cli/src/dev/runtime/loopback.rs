@@ -3,7 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use axum::serve::Listener;
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 use tokio::net::{TcpListener, TcpStream};
 
 /// Passes connections on to `target`. Does nothing on a machine without IPv6.

@@ -8,7 +8,7 @@ pub(super) mod wait;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 
 use super::shop::Shop;
 use super::{ClusterPlan, DevError, RunArgs};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 use tokio::process::{Child, Command};
 use tokio::time::sleep;
 

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{Path, RawQuery, Request, State};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
-use bailiwick_net::TaskSupervisor;
+use bailiwick_base::TaskSupervisor;
 use bailiwick_pages::reference::DEMO_TOKEN_PATH;
 use bailiwick_pages::shop::render_shop;
 use bailiwick_pages::{SiteKind, render_problem};

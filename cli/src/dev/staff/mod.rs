@@ -6,9 +6,9 @@ mod routes;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_ledger::{KeyGrant, PublicKey, SigningKey, StaffAction, StaffRole, StaffStatement};
-use bailiwick_net::clock::system_clock;
 use bailiwick_proto::v1;
 pub(super) use owners::write_owners;
 pub(super) use routes::build_routes;

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use bailiwick_base::durable;
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
-use bailiwick_net::folder;
 
 use super::StaffMember;
 use crate::dev::plan::parse_domain_id;
@@ -24,7 +24,7 @@ pub(in crate::dev) fn write_owners(
         }
         return Ok(());
     }
-    folder::create_dir(&layout.staff_dir())
+    durable::create_dir(&layout.staff_dir())
         .map_err(DevError::io_error("create", &layout.staff_dir()))?;
     let mut owners = OwnersFile::default();
     for person in StaffMember::ALL {
@@ -33,7 +33,7 @@ pub(in crate::dev) fn write_owners(
         domain.keys.push(person.grant_all_roles(person.open_key(layout)?.public_key()));
     }
     let text = toml::to_string(&owners).map_err(|error| DevError::Config(error.to_string()))?;
-    Ok(bailiwick_net::secret::replace_public_file(&file, text.as_bytes())?)
+    Ok(bailiwick_base::secret::replace_public_file(&file, text.as_bytes())?)
 }
 
 #[cfg(test)]

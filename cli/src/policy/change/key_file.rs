@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::secret::{self, FileError};
 use bailiwick_ledger::SigningKey;
-use bailiwick_net::secret::{self, FileError};
 use rcgen::{KeyPair, PKCS_ED25519};
 
 #[derive(Debug, thiserror::Error)]

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_ledger::{StaffAction, StaffStatement};
-use bailiwick_net::clock::system_clock;
 use bailiwick_proto::v1;
 use reqwest::{RequestBuilder, Url};
 use serde::de::DeserializeOwned;

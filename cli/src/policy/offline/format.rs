@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_core::policy::PackFile;
 
 use super::CommandReport;
@@ -75,9 +76,9 @@ fn format_file(
 /// Replaces a file at once, so that a full disk leaves the old one.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let path = path.canonicalize()?;
-    let mut new = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path))?;
-    new.write_all(text.as_bytes())?;
-    new.as_file().set_permissions(path.metadata()?.permissions())?;
-    new.as_file().sync_all()?;
-    Ok(new.persist(&path).map(drop)?)
+    let permissions = path.metadata()?.permissions();
+    durable::replace_file_with(&path, FileAccess::Private, |file| {
+        file.write_all(text.as_bytes())?;
+        file.set_permissions(permissions)
+    })
 }

@@ -3,6 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 use toml::de::{DeTable, DeValue};
 
@@ -27,7 +28,7 @@ impl PackHash {
 impl fmt::Display for PackHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("sha256:")?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        HEXLOWER.encode_write(&self.0, f)
     }
 }
 

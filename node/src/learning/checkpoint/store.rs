@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, BufWriter};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::learning::{TrainingOptions, TrainingRun};
 use bailiwick_proto::store::{LearningPhase, LearningRun, StoredCircleTerms, TrainingCheckpoint};
 use bailiwick_raft::store::StoreError;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -83,14 +84,10 @@ impl CheckpointStore {
         &self.blob_store
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, CheckpointStoreState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the coordinator should write another checkpoint. The last one must be copied, and must have
     /// taken little time compared with the run since then.
     pub(in crate::learning) fn is_due(&self, run: &[u8]) -> bool {
-        let state = self.lock_state();
+        let state = self.state.lock();
         let goes_out =
             state.pending.as_ref().is_some_and(|f| f.run == run && f.write_time.is_some());
         !goes_out
@@ -117,7 +114,7 @@ impl CheckpointStore {
         drop(out);
         let written =
             written.and_then(|()| file.sync_all()).map_err(StoreError::io("write", &part));
-        let naming = self.naming_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let naming = self.naming_lock.lock();
         let adopted = written.and_then(|()| self.blob_store.commit_temp_file(&part));
         if adopted.is_err() {
             // If it can't be removed now, the next start does it.
@@ -158,33 +155,34 @@ impl CheckpointStore {
     }
 
     pub(super) fn set_pending(&self, pending: PendingCheckpoint) {
-        self.lock_state().pending = Some(pending);
+        self.state.lock().pending = Some(pending);
     }
 
     pub(super) fn record_terms(&self, sha256: &[u8], run: &LearningRun) {
-        self.lock_state()
+        self.state
+            .lock()
             .terms
             .entry(sha256.to_vec())
             .or_insert_with(|| run.terms.clone().unwrap_or_default());
     }
 
     pub(super) fn find_terms(&self, sha256: &[u8]) -> Option<StoredCircleTerms> {
-        self.lock_state().terms.get(sha256).cloned()
+        self.state.lock().terms.get(sha256).cloned()
     }
 
     pub(super) fn count_arrival(&self) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.arrivals = state.arrivals.wrapping_add(1);
     }
 
     /// The checkpoint that this node wrote and must still copy to others.
     pub(super) fn unsent_checkpoint(&self) -> Option<PendingCheckpoint> {
-        self.lock_state().pending.clone().filter(|pending| pending.write_time.is_some())
+        self.state.lock().pending.clone().filter(|pending| pending.write_time.is_some())
     }
 
     /// Records that a checkpoint was copied, or could not be, and how long all of it took.
     pub(super) fn record_sent(&self, sent: &PendingCheckpoint, took: Duration) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.last_cost = Some(CheckpointCost { at: Instant::now(), time: took });
         if let Some(pending) = state.pending.as_mut().filter(|f| f.checkpoint == sent.checkpoint) {
             pending.write_time = None;
@@ -195,7 +193,7 @@ impl CheckpointStore {
     /// checkpoint that the current run names, and the one that it will name next.
     pub(super) fn retained_files(&self, run: Option<&LearningRun>) -> (Vec<Vec<u8>>, u64) {
         let run = run.filter(|run| run.phase() == LearningPhase::Running);
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.pending.take_if(|pending| run.is_none_or(|run| run.run != pending.run));
         let named = run.and_then(|run| run.checkpoint.as_ref()).into_iter();
         let named = named.chain(state.pending.as_ref().map(|pending| &pending.checkpoint));
@@ -207,9 +205,9 @@ impl CheckpointStore {
     /// # Errors
     /// [`StoreError::Io`].
     pub(super) fn remove_unused(&self, run: Option<&LearningRun>) -> Result<(), StoreError> {
-        let _naming = self.naming_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _naming = self.naming_lock.lock();
         let (named, _) = self.retained_files(run);
-        self.lock_state().terms.retain(|sha256, _| named.contains(sha256));
+        self.state.lock().terms.retain(|sha256, _| named.contains(sha256));
         self.blob_store.retain_blobs(named.iter().map(Vec::as_slice))
     }
 }

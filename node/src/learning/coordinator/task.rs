@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_net::clock::steady_ticks;
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{ClaimRun, LearningRun};
 use tokio::time::{Instant, sleep};

@@ -13,7 +13,9 @@
 //! are done. So does a node that represents its domain after another one.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Number of runs whose counts a node remembers. Only one run is in progress at a time.
 const RUNS_MAX: usize = 64;
@@ -51,7 +53,7 @@ impl UpdateQuota {
     /// # Errors
     /// [`QuotaExceeded`] if the update must not be given. Then nothing is counted.
     pub fn consume(&self) -> Result<(), QuotaExceeded> {
-        let mut runs = self.counter.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runs = self.counter.0.lock();
         let position = runs.iter().position(|(run, _)| *run == self.run);
         let given = position.and_then(|at| runs.get(at)).map_or(self.done, |(_, given)| *given);
         if given >= self.paid {

@@ -11,9 +11,9 @@ mod evaluation;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{AdoptModel, LearningRun, ModelManifest, StopRun, WithdrawModel};

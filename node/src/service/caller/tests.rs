@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use bailiwick_net::sim::network::{LinkFaults, SimIdentity, SimNetwork};
-use bailiwick_net::token::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_base::TaskSupervisor;
 use bailiwick_net::trust::DomainTrust;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, TaskSupervisor, TrustBundle};
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, TrustBundle};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::request_check::ACCESS_RULES;
+use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
 use bytes::Bytes;
 use futures::future::join_all;
 use tonic::metadata::MetadataMap;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with,
 };
-use bailiwick_net::token::VerifiedToken;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};

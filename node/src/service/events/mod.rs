@@ -15,12 +15,12 @@ mod visitor_instructions;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, Service, decide_with,
 };
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement};
 use bailiwick_net::RpcReply;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
 

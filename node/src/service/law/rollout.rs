@@ -4,18 +4,19 @@
 //! has confirmed it, or a whole lease has passed. Every node of the domain does this work; the first statement counts.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_net::Mesh;
-use bailiwick_net::clock::steady_ticks;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::future::join_all;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
@@ -97,7 +98,7 @@ impl LawRollout {
 
     /// Returns the newest position that is older than any lease from before it.
     fn find_outwaited(&self, spreading: &[u64]) -> Option<u64> {
-        let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first_seen = self.first_seen.lock();
         first_seen.retain(|position, _| spreading.contains(position));
         let wait = self.context.time_limits.policy_lease + LEASE_MARGIN;
         let is_old = |position: &u64| {

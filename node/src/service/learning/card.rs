@@ -3,8 +3,9 @@
 use bailiwick_core::learning::describe_disclosure;
 use bailiwick_proto::store::{ModelBlend, ModelManifest, StoredGroupFigures, StoredModelCard};
 use bailiwick_proto::v1;
+use data_encoding::HEXLOWER;
 
-use super::status::{bytes_to_hex, ms_to_rfc3339};
+use super::status::ms_to_rfc3339;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::privacy_budget;
 
@@ -17,7 +18,7 @@ pub(super) fn model_to_proto(model: &ModelManifest) -> v1::LearnedModel {
     v1::LearnedModel {
         blend: None,
         card: None,
-        sha256: bytes_to_hex(&model.sha256),
+        sha256: HEXLOWER.encode(&model.sha256),
         length: model.length,
         items: model.items,
         dimensions: model.dimensions,
@@ -48,7 +49,7 @@ pub(super) fn model_with_card(
             Some(terms) => describe_disclosure(&terms_from_proto(Some(terms)), privacy_budget(&options)),
             None => "The model may reveal items of single people, and all domains hold it until the next run.".into(),
         },
-        compared_with: groups.iter().any(|group| group.served_ndcg.is_some()).then(|| bytes_to_hex(&compared_with)),
+        compared_with: groups.iter().any(|group| group.served_ndcg.is_some()).then(|| HEXLOWER.encode(&compared_with)),
         groups: groups.into_iter().map(group_to_proto).collect(),
         limits,
         released_by: is_released.then(|| released_by.to_owned()),

@@ -5,8 +5,8 @@ mod status;
 
 use std::sync::Arc;
 
+use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::token::TokenScope;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::circle_command::Action;
@@ -15,9 +15,9 @@ use bailiwick_proto::store::{LearningOptions, ReleaseModel, RollBackModel};
 use bailiwick_proto::v1::learning_server::Learning;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
+use data_encoding::HEXLOWER;
 use tonic::{Request, Response};
 
-use self::status::bytes_to_hex;
 use super::ServiceContext;
 use super::routes::RpcResult;
 use crate::control::{OptionOutOfBounds, check_options};
@@ -109,7 +109,7 @@ impl TrainingService {
         let models = self.learning.circle_view().lawful_models(self.learning.domain());
         let none = |words| Failure::new(ErrorKind::NotFound, words);
         let from = models.active.ok_or_else(|| none("no model is served"))?.sha256;
-        if expected.is_some_and(|hash| !hash.eq_ignore_ascii_case(&bytes_to_hex(&from))) {
+        if expected.is_some_and(|hash| !hash.eq_ignore_ascii_case(&HEXLOWER.encode(&from))) {
             let words = "the model in `from` is not the active one; see GET /v1/learning";
             return Err(Failure::new(ErrorKind::Stale, words));
         }
@@ -132,8 +132,8 @@ impl TrainingService {
     ) -> Result<(), Failure> {
         asked.check()?;
         let waiting = self.learning.circle_view().lawful_models(self.learning.domain()).waiting;
-        let Some(model) =
-            waiting.filter(|model| asked.model.eq_ignore_ascii_case(&bytes_to_hex(&model.sha256)))
+        let Some(model) = waiting
+            .filter(|model| asked.model.eq_ignore_ascii_case(&HEXLOWER.encode(&model.sha256)))
         else {
             let words = format!(
                 "this model does not wait in {}; see GET /v1/learning",

@@ -6,6 +6,7 @@ use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::learning::{CirclePlan, PrivacyCost, describe_disclosure};
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
 use bailiwick_proto::v1;
+use data_encoding::HEXLOWER;
 use futures::future::join_all;
 
 use super::TrainingService;
@@ -85,13 +86,9 @@ impl TrainingService {
             tokio::time::timeout(SERVED_MODEL_TIMEOUT, self.learning.fetch_served_hash(node)).await;
         v1::NodeModel {
             node: node.name.to_string(),
-            sha256: asked.ok().flatten().map(|hash| bytes_to_hex(&hash)),
+            sha256: asked.ok().flatten().map(|hash| HEXLOWER.encode(&hash)),
         }
     }
-}
-
-pub(super) fn bytes_to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub(super) fn ms_to_rfc3339(ms: i64) -> String {
@@ -108,7 +105,7 @@ fn run_to_proto(run: &store::LearningRun) -> v1::LearningRun {
     let why = if run.candidate.is_some() { "the domain reviews the model" } else { &run.why };
     let budget = run.options.as_ref().and_then(privacy_budget);
     v1::LearningRun {
-        run: bytes_to_hex(&run.run),
+        run: HEXLOWER.encode(&run.run),
         phase: phase.into(),
         done: run.done,
         rounds: run.options.unwrap_or_default().rounds,
@@ -136,7 +133,7 @@ fn privacy_to_proto(ledger: &store::PrivacyLedger, now: UnixMillis) -> v1::Priva
     let deltas = control::recent_privacy_costs(ledger, now).filter(|spent| spent.rho.is_some());
     let delta = deltas.map(|spent| spent.delta).fold(0.0, f64::max);
     let spent_to_proto = |spent: &store::PrivacySpent| v1::PrivacySpent {
-        run: bytes_to_hex(&spent.run),
+        run: HEXLOWER.encode(&spent.run),
         at: ms_to_rfc3339(spent.at_ms),
         epsilon: spent.rho.map(|rho| PrivacyCost(rho).to_epsilon(spent.delta)),
         delta: spent.delta,

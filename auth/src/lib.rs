@@ -1,0 +1,205 @@
+//! Bearer tokens and OpenID logins.
+//!
+//! Router and node verify a token in the same way, and neither trusts the other's result.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
+use bailiwick_proto::failure::Failure;
+
+mod access;
+mod cache;
+mod claims;
+mod crypto;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
+mod header;
+mod jwks_refresh;
+mod key_file;
+mod key_set;
+mod login;
+mod mint;
+mod settings;
+mod verifier;
+
+pub use access::check_access;
+pub use bailiwick_proto::token_scope::TokenScope;
+pub use jwks_refresh::parse_safe_url;
+pub use key_file::TokenSetupError;
+pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
+pub use mint::{NewToken, TokenMinter};
+pub use settings::{RawTokens, SettingProblem, TokenSettings};
+pub use verifier::TokenVerifier;
+
+/// The size of the largest token, in bytes.
+pub const TOKEN_BYTES_MAX: usize = 8 << 10;
+
+/// The content of a verified token. `Debug` shows only the scopes.
+#[derive(Clone, PartialEq, Eq)]
+pub struct VerifiedToken {
+    /// The issuer under whose name the user is known: the token's own, or the one in its setting `users_of`.
+    pub issuer: Issuer,
+    /// The holder of the token.
+    pub subject: Subject,
+    /// The user's home jurisdiction. It is well-formed, but this cluster may not know it.
+    pub home: Jurisdiction,
+    /// The client app.
+    pub app: ClientApp,
+    /// The age band of [`Self::user_subject`]. For a guardian's token that is the child's.
+    pub age_band: AgeBand,
+    /// The certainty of that age.
+    pub age_assurance: AgeAssurance,
+    /// The scopes of the token.
+    pub scopes: BTreeSet<TokenScope>,
+    /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.
+    pub child: Option<Subject>,
+    /// The time when the token expires.
+    pub expires: UnixMillis,
+}
+
+/// A registered client app.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientApp {
+    /// The app's id, from the claim `azp`.
+    pub azp: String,
+    /// The kind of service that the app is registered as.
+    pub service: Service,
+}
+
+impl VerifiedToken {
+    /// Returns the user that the request is about. If a guardian speaks for a child, that is the child.
+    #[must_use]
+    pub fn user_subject(&self) -> &Subject {
+        self.child.as_ref().unwrap_or(&self.subject)
+    }
+
+    /// Returns true if the token allows `scope` for [`Self::user_subject`].
+    ///
+    /// A guardian's token allows for the child what `person` allows users for themselves. Without a child, the scope
+    /// `guardian` allows nothing.
+    #[must_use]
+    pub fn has_scope(&self, scope: TokenScope) -> bool {
+        match (scope, &self.child) {
+            (TokenScope::Person | TokenScope::Guardian, Some(_)) => {
+                self.scopes.contains(&TokenScope::Guardian)
+            }
+            (TokenScope::Guardian, None) => false,
+            _ => self.scopes.contains(&scope),
+        }
+    }
+
+    /// Checks that [`Self::has_scope`] is true for `scope`.
+    ///
+    /// # Errors
+    /// A [`Failure`] of kind [`ErrorKind::Refused`] that names the scope.
+    pub fn require_scope(&self, scope: TokenScope) -> Result<(), Failure> {
+        if self.has_scope(scope) {
+            return Ok(());
+        }
+        Err(Failure::new(ErrorKind::Refused, format!("the token lacks the scope `{scope}`")))
+    }
+}
+
+impl fmt::Debug for VerifiedToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("VerifiedToken").field("scopes", &self.scopes).finish_non_exhaustive()
+    }
+}
+
+/// A token was refused. The message contains no part of the token.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TokenRefusal {
+    /// The token is larger than [`TOKEN_BYTES_MAX`].
+    #[error("the token has {bytes} bytes, at most {TOKEN_BYTES_MAX} are allowed")]
+    TooLarge {
+        /// The size of the token.
+        bytes: usize,
+    },
+    /// The text is not a signed token, or its signature algorithm is not accepted.
+    #[error("the token is not a JWT signed with RS256, PS256, ES256 or EdDSA")]
+    InvalidFormat,
+    /// The header asks for extensions of the format.
+    #[error("the token's header asks for extensions (crit), and none is supported")]
+    CriticalHeader,
+    /// The header names no key.
+    #[error("the token's header names no key (kid), and the key set has several or none")]
+    MissingKeyId,
+    /// The named key is not in the key set.
+    #[error("the token's key (kid) is not in the key set")]
+    UnknownKey,
+    /// The signature does not match the named key.
+    #[error("the token's signature is wrong")]
+    Signature,
+    /// A required claim is missing.
+    #[error("the token lacks the claim `{claim}`")]
+    Missing {
+        /// The claim.
+        claim: &'static str,
+    },
+    /// A claim can't be read.
+    #[error("the token's claim `{claim}` is malformed: {problem}")]
+    Malformed {
+        /// The claim.
+        claim: &'static str,
+        /// The expected form of the value. The value itself is not shown.
+        problem: &'static str,
+    },
+    /// The issuer is not trusted.
+    #[error("the token's issuer (iss) is not trusted here")]
+    Issuer,
+    /// The token is for another audience.
+    #[error("the token is for another audience (aud); it must name `{expected}`")]
+    Audience {
+        /// The audience of this cluster.
+        expected: String,
+    },
+    /// The issuer may not speak for users of this home.
+    #[error("the token's issuer may not speak for this home; see the setting `homes`")]
+    Home,
+    /// The issuer's keys are not known, so the token may well be right.
+    #[error("the keys of the token's issuer can't be fetched: {problem}")]
+    NoKeys {
+        /// The fault and its mend.
+        problem: String,
+    },
+    /// The client app is not registered.
+    #[error("the token's client (azp) is not registered")]
+    Client,
+    /// The token has expired.
+    #[error("the token has expired")]
+    Expired,
+    /// The token is not valid yet.
+    #[error("the token is not valid yet")]
+    NotYetValid,
+    /// The token lives longer than allowed.
+    #[error("the token lives longer than {seconds_max} s; see the setting `lifetime_s_max`")]
+    LifetimeTooLong {
+        /// The longest lifetime.
+        seconds_max: u64,
+    },
+}
+
+impl TokenRefusal {
+    /// Returns the error kind. Without keys, a new token would not help.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoKeys { .. } => ErrorKind::Unavailable,
+            _ => ErrorKind::Unauthenticated,
+        }
+    }
+}
+
+impl From<TokenRefusal> for Failure {
+    fn from(refusal: TokenRefusal) -> Self {
+        Self::new(refusal.kind(), refusal.to_string())
+    }
+}
+
+#[cfg(test)]
+mod issuer_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,273 @@
+//! The section `[tokens]` of nodes and routers: the issuers whose tokens count, and what each may say.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use bailiwick_core::ids::{Issuer, Jurisdiction};
+use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
+use bailiwick_core::policy::Service;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::TokenScope;
+use super::claims::RENAMABLE_CLAIMS;
+use super::jwks_refresh::parse_safe_url;
+
+const AUDIENCE_DEFAULT: &str = "bailiwick";
+/// An issuer whose clock is ahead would spoil every fresh token. At a token's end, an app just fetches a new one.
+const START_LEEWAY_S: u64 = 60;
+const END_LEEWAY_S: u64 = 5;
+/// The longest lifetime of a provider's tokens, unless a setting says otherwise. Some give theirs a day.
+const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
+
+/// The section as it is written. `docs/login.md` explains its keys.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RawTokens {
+    /// The address of the OpenID provider, and the value of `iss`. Its keys are fetched and follow its rotation.
+    #[schemars(example = &"https://login.example.org", extend("usual" = true))]
+    issuer: Option<String>,
+    /// Several values of `iss` that share the other settings. `jwks` is then theirs.
+    #[schemars(example = ["https://login.example.org"])]
+    issuers: Vec<String>,
+    /// A file with the public keys, for an issuer without discovery. It is read again when it changes.
+    #[schemars(example = &"/etc/bailiwick/jwks.json")]
+    jwks: Option<PathBuf>,
+    /// The value that `aud` must name. So tokens for other services don't count here.
+    #[schemars(extend("default" = AUDIENCE_DEFAULT))]
+    audience: Option<String>,
+    /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, any app counts as `general`.
+    #[schemars(example = BTreeMap::from([("shop", "general"), ("forum", "social")]))]
+    clients: Option<BTreeMap<String, String>>,
+    /// The places whose users the issuer may speak for. Without it, all.
+    #[schemars(example = ["EU"])]
+    homes: Option<Vec<String>>,
+    /// Another issuer whose users these tokens name: equal `sub`s are then one user. Without it, an issuer has its own.
+    #[schemars(example = &"https://old-login.example.org")]
+    users_of: Option<String>,
+    /// The scopes that the issuer may grant. Without it, all; so set it if apps can ask for any scope.
+    #[schemars(example = ["recommend", "events", "person"])]
+    scopes: Option<Vec<String>>,
+    /// The home for a token without one. Without it, such a token is refused.
+    #[schemars(example = &"DE")]
+    default_home: Option<String>,
+    /// The scopes for a token that names none of Bailiwick's.
+    #[schemars(example = ["recommend", "events", "person"])]
+    default_scopes: Vec<String>,
+    /// The issuer's own names of claims. Dots lead into objects.
+    #[schemars(example = BTreeMap::from([("home", "address.country")]))]
+    claims: BTreeMap<String, String>,
+    /// The seconds by which the issuer's clock may differ. Without it, 60 before a token's start and 5 after its end.
+    #[schemars(example = 60)]
+    leeway_s: Option<u64>,
+    /// The longest lifetime of a token, which bounds the use of a stolen one. Without it, a day; with `jwks`, an hour.
+    #[schemars(example = 3600)]
+    lifetime_s_max: Option<u64>,
+    /// Further issuers. Each has the keys of this table, and inherits none.
+    #[schemars(with = "Vec<BTreeMap<String, String>>", example = [BTreeMap::from([("issuer", "https://staff.example.org")])])]
+    providers: Vec<RawTokens>,
+    /// The kind of service of requests without a token. Only nodes read it.
+    #[schemars(extend("default" = "general"))]
+    pub anonymous_service: Option<String>,
+}
+
+/// The rules for accepted tokens, by issuer (`iss`).
+#[derive(Debug, Clone, Default)]
+pub struct TokenSettings {
+    pub(super) issuers: BTreeMap<Issuer, IssuerRules>,
+}
+
+impl TokenSettings {
+    /// Returns a text that is equal for equal rules, wherever their key files stand.
+    #[must_use]
+    pub fn describe_rules(&self) -> String {
+        let rules = self
+            .issuers
+            .iter()
+            .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
+        format!("{:?}", Vec::from_iter(rules))
+    }
+}
+
+/// The rules for the tokens of one issuer.
+#[derive(Debug, Clone)]
+pub(super) struct IssuerRules {
+    /// The file with the issuer's keys. Without one, the issuer is asked for them.
+    pub(super) jwks: Option<PathBuf>,
+    pub(super) audience: String,
+    /// The registered apps. Without a list, any app counts as a general service.
+    pub(super) clients: Option<BTreeMap<String, Service>>,
+    /// The places whose users the issuer may speak for. Without a list, all.
+    pub(super) homes: Option<Vec<Jurisdiction>>,
+    /// The issuer under whose name the users are known, if it is another one.
+    pub(super) users_of: Option<Issuer>,
+    /// The scopes that the issuer may grant.
+    pub(super) scopes: BTreeSet<TokenScope>,
+    pub(super) default_home: Option<Jurisdiction>,
+    /// The scopes of a token that names none of this cluster's.
+    pub(super) default_scopes: BTreeSet<TokenScope>,
+    /// The issuer's own names of claims.
+    pub(super) claim_names: BTreeMap<String, String>,
+    pub(super) start_leeway_s: u64,
+    pub(super) end_leeway_s: u64,
+    pub(super) lifetime_s_max: u64,
+}
+
+/// A setting that can't be used.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SettingProblem {
+    /// The setting, for example `tokens.issuer`.
+    pub field: String,
+    /// The fault and its mend.
+    pub problem: String,
+}
+
+impl TokenSettings {
+    /// Accepts one issuer, whose keys are in a file. All else has its default.
+    #[must_use]
+    pub fn from_key_file(
+        jwks: PathBuf,
+        issuer: Issuer,
+        clients: BTreeMap<String, Service>,
+    ) -> Self {
+        let rules = SectionReader::default().read_rules(&RawTokens::default(), Some(jwks));
+        Self { issuers: [(issuer, IssuerRules { clients: Some(clients), ..rules })].into() }
+    }
+}
+
+impl TryFrom<&RawTokens> for TokenSettings {
+    type Error = Vec<SettingProblem>;
+
+    fn try_from(raw: &RawTokens) -> Result<Self, Self::Error> {
+        let mut reader = SectionReader::default();
+        reader.read_section("tokens", raw);
+        if reader.problems.is_empty() { Ok(reader.settings) } else { Err(reader.problems) }
+    }
+}
+
+/// Reads sections, and collects all their problems.
+#[derive(Default)]
+struct SectionReader {
+    section: String,
+    settings: TokenSettings,
+    problems: Vec<SettingProblem>,
+}
+
+impl SectionReader {
+    fn read_section(&mut self, section: &str, raw: &RawTokens) {
+        section.clone_into(&mut self.section);
+        for issuer in &raw.issuers {
+            self.add_issuer("issuers", issuer, raw, raw.jwks.clone());
+        }
+        if let Some(issuer) = &raw.issuer {
+            // Beside a list of issuers, the file holds the keys of that list.
+            self.add_issuer(
+                "issuer",
+                issuer,
+                raw,
+                raw.jwks.clone().filter(|_| raw.issuers.is_empty()),
+            );
+        } else if raw.issuers.is_empty() && (raw.providers.is_empty() || raw.has_restrictions()) {
+            self.report("issuers", "name at least one issuer; providers inherit no setting");
+            self.read_rules(raw, None);
+        }
+        for (at, provider) in raw.providers.iter().enumerate() {
+            self.read_section(&format!("{section}.providers[{at}]"), provider);
+        }
+    }
+
+    fn add_issuer(&mut self, key: &str, text: &str, raw: &RawTokens, jwks: Option<PathBuf>) {
+        if let (None, Err(problem)) = (&jwks, parse_safe_url(text)) {
+            self.report(key, format!("{problem}; or name a file with the issuer's keys in `jwks`"));
+        }
+        let rules = self.read_rules(raw, jwks);
+        let Some(issuer) = self.parse_value(key, text) else { return };
+        if self.settings.issuers.insert(issuer, rules).is_some() && key == "issuer" {
+            self.report(key, format!("`{text}` is named twice"));
+        }
+    }
+
+    fn read_rules(&mut self, raw: &RawTokens, jwks: Option<PathBuf>) -> IssuerRules {
+        if raw.audience.as_deref() == Some("") {
+            self.report("audience", "it is empty");
+        }
+        for claim in raw.claims.keys().filter(|claim| !RENAMABLE_CLAIMS.contains(&claim.as_str())) {
+            self.report(
+                &format!("claims.{claim}"),
+                format!("allowed: {}", RENAMABLE_CLAIMS.join(", ")),
+            );
+        }
+        let lifetime_s_max =
+            if jwks.is_some() { TOKEN_LIFE_S_MAX } else { PROVIDER_LIFETIME_S_MAX };
+        let scopes = raw.scopes.as_ref().map(|list| self.parse_list("scopes", list));
+        IssuerRules {
+            jwks,
+            audience: raw.audience.as_deref().unwrap_or(AUDIENCE_DEFAULT).to_owned(),
+            clients: raw.clients.as_ref().map(|clients| self.read_clients(clients)),
+            homes: raw.homes.as_ref().map(|list| self.parse_list("homes", list)),
+            users_of: raw.users_of.as_ref().and_then(|text| self.parse_value("users_of", text)),
+            scopes: scopes.unwrap_or_else(|| TokenScope::ALL.into()),
+            default_home: raw
+                .default_home
+                .as_ref()
+                .and_then(|text| self.parse_value("default_home", text)),
+            default_scopes: self.parse_list("default_scopes", &raw.default_scopes),
+            claim_names: raw.claims.clone(),
+            start_leeway_s: raw.leeway_s.unwrap_or(START_LEEWAY_S),
+            end_leeway_s: raw.leeway_s.unwrap_or(END_LEEWAY_S),
+            lifetime_s_max: raw.lifetime_s_max.unwrap_or(lifetime_s_max),
+        }
+    }
+
+    fn read_clients(&mut self, raw: &BTreeMap<String, String>) -> BTreeMap<String, Service> {
+        if raw.is_empty() {
+            self.report("clients", "register at least one app, or leave the key out to allow any");
+        }
+        let read = |(azp, service): (&String, &String)| {
+            Some((azp.clone(), self.parse_value(&format!("clients.{azp}"), service)?))
+        };
+        raw.iter().filter_map(read).collect()
+    }
+
+    fn parse_list<T: FromStr<Err: Display>, C: FromIterator<T>>(
+        &mut self,
+        key: &str,
+        list: &[String],
+    ) -> C {
+        list.iter().filter_map(|text| self.parse_value(key, text)).collect()
+    }
+
+    fn parse_value<T: FromStr<Err: Display>>(&mut self, key: &str, text: &str) -> Option<T> {
+        text.parse().map_err(|error| self.report(key, error)).ok()
+    }
+
+    fn report(&mut self, key: &str, problem: impl Display) {
+        let found = SettingProblem {
+            field: format!("{}.{key}", self.section),
+            problem: problem.to_string(),
+        };
+        if !self.problems.contains(&found) {
+            self.problems.push(found);
+        }
+    }
+}
+
+impl RawTokens {
+    /// Returns the files with keys that the section and its providers name.
+    #[must_use]
+    pub fn key_files(&self) -> Vec<&PathBuf> {
+        self.jwks.iter().chain(self.providers.iter().flat_map(Self::key_files)).collect()
+    }
+
+    /// Returns true if the section restricts tokens. Without an issuer, that would have no effect.
+    fn has_restrictions(&self) -> bool {
+        self.audience.is_some()
+            || self.clients.is_some()
+            || self.homes.is_some()
+            || self.users_of.is_some()
+            || self.scopes.is_some()
+            || self.lifetime_s_max.is_some()
+    }
+}

@@ -1,0 +1,151 @@
+//! Verifies a token with the keys of the issuer that it names, and with no others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bailiwick_base::TaskSupervisor;
+use bailiwick_core::ids::{Issuer, UnixMillis};
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+
+use super::cache::{CachedToken, VerifiedTokenCache};
+use super::claims::TokenClaims;
+use super::header::SignedToken;
+use super::jwks_refresh::ProviderKeys;
+use super::key_file::KeyFile;
+use super::key_set::{KeySet, VerifyingKey};
+use super::settings::IssuerRules;
+use super::{TokenRefusal, TokenSettings, TokenSetupError, VerifiedToken, crypto};
+
+/// Verifies the tokens of all trusted issuers.
+#[derive(Debug)]
+pub struct TokenVerifier {
+    issuers: BTreeMap<Issuer, TrustedIssuer>,
+    pub(super) verified_tokens: VerifiedTokenCache,
+}
+
+#[derive(Debug)]
+struct TrustedIssuer {
+    rules: IssuerRules,
+    keys: KeySource,
+}
+
+#[derive(Debug)]
+enum KeySource {
+    File(KeyFile),
+    Provider(Arc<ProviderKeys>),
+}
+
+impl TokenVerifier {
+    /// Creates a verifier and reads the files with keys. [`Self::follow_providers`] fetches the other keys.
+    ///
+    /// # Errors
+    /// [`TokenSetupError`] when a file can't be read, or none of its keys can be used.
+    pub fn open(settings: TokenSettings) -> Result<Self, TokenSetupError> {
+        crypto::install_provider();
+        let mut issuers = BTreeMap::new();
+        for (name, rules) in settings.issuers {
+            let keys = match &rules.jwks {
+                Some(path) => KeySource::File(KeyFile::open(path.clone())?),
+                None => KeySource::Provider(Arc::new(ProviderKeys::new(name.clone()))),
+            };
+            issuers.insert(name, TrustedIssuer { rules, keys });
+        }
+        Ok(Self { issuers, verified_tokens: VerifiedTokenCache::default() })
+    }
+
+    /// Keeps the keys of OpenID providers up to date. A provider that is down holds up neither the start nor the others.
+    pub fn follow_providers(&self, tasks: &TaskSupervisor) {
+        for provider in self.issuers.values().filter_map(|issuer| issuer.keys.as_provider()) {
+            tasks.spawn_cancellable("provider keys", Arc::clone(provider).keep_fresh());
+        }
+    }
+
+    /// Waits for a provider's keys, if the request's token names one that is not known yet.
+    pub async fn fetch_missing_key(&self, headers: &HeaderMap) {
+        if let Some(provider) = self.find_outdated_provider(headers) {
+            provider.wait_for_fetch().await;
+        }
+    }
+
+    fn find_outdated_provider(&self, headers: &HeaderMap) -> Option<&ProviderKeys> {
+        self.issuers.values().find_map(|issuer| issuer.keys.as_provider())?;
+        let (_, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.rsplit_once(' ')?;
+        if self.verified_tokens.get(token).is_some() {
+            return None;
+        }
+        let signed = SignedToken::parse(token).ok()?;
+        let provider = self.find_issuer(&signed.claims).ok()?.keys.as_provider()?;
+        let keys = provider.current().ok();
+        let key = keys.and_then(|keys| keys.find_key(signed.kid.as_deref(), signed.algorithm));
+        key.is_none().then_some(provider)
+    }
+
+    /// Verifies a token at the time `now`.
+    ///
+    /// # Errors
+    /// [`TokenRefusal`] with the reason why the token was refused.
+    pub fn verify(&self, token: &str, now: UnixMillis) -> Result<VerifiedToken, TokenRefusal> {
+        if let Some(cached) = self.verified_tokens.get(token) {
+            let issuer = self.find_issuer(&cached.claims)?;
+            if issuer.keys.current(now)?.has_key(&cached.key) {
+                return cached.claims.check(&issuer.rules, now);
+            }
+        }
+        let signed = SignedToken::parse(token)?;
+        let issuer = self.find_issuer(&signed.claims)?;
+        let verified =
+            issuer.keys.find_key(&signed, now).and_then(|key| Ok((signed.verify(&key)?, key)));
+        // A wrong signature can mean a new key as well, since keys need no id.
+        if let (Err(_), Some(provider)) = (&verified, issuer.keys.as_provider()) {
+            provider.request_fetch();
+        }
+        let (claims, key) = verified?;
+        let checked = claims.check(&issuer.rules, now);
+        self.verified_tokens.insert(token, CachedToken { key, claims });
+        checked
+    }
+
+    fn find_issuer(&self, claims: &TokenClaims) -> Result<&TrustedIssuer, TokenRefusal> {
+        self.issuers.get(&claims.issuer()?).ok_or(TokenRefusal::Issuer)
+    }
+
+    /// Checks the claims of a token, as [`Self::verify`] does after it has checked the signature.
+    #[cfg(feature = "fuzzing")]
+    pub(crate) fn check_claims(
+        &self,
+        claims: serde_json::Map<String, serde_json::Value>,
+        now: UnixMillis,
+    ) -> Result<VerifiedToken, TokenRefusal> {
+        let claims = TokenClaims::new(claims);
+        claims.check(&self.find_issuer(&claims)?.rules, now)
+    }
+}
+
+impl KeySource {
+    fn as_provider(&self) -> Option<&Arc<ProviderKeys>> {
+        match self {
+            Self::File(_) => None,
+            Self::Provider(provider) => Some(provider),
+        }
+    }
+
+    fn current(&self, now: UnixMillis) -> Result<Arc<KeySet>, TokenRefusal> {
+        match self {
+            Self::File(file) => Ok(file.current(now)),
+            Self::Provider(provider) => {
+                provider.current().map_err(|problem| TokenRefusal::NoKeys { problem })
+            }
+        }
+    }
+
+    fn find_key(
+        &self,
+        token: &SignedToken<'_>,
+        now: UnixMillis,
+    ) -> Result<Arc<VerifyingKey>, TokenRefusal> {
+        let refusal =
+            if token.kid.is_some() { TokenRefusal::UnknownKey } else { TokenRefusal::MissingKeyId };
+        self.current(now)?.find_key(token.kid.as_deref(), token.algorithm).ok_or(refusal)
+    }
+}
