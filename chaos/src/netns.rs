@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick::dev::Netns;
+use bailiwick_demo::dev::Netns;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::process::Command;
 use tun_rs::{DeviceBuilder, SyncDevice};

@@ -3,10 +3,12 @@
 use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
+use bailiwick_demo::dev;
+use bailiwick_lab::eval;
 use clap::{Parser, Subcommand};
 
 use crate::telemetry::{LogFormat, Telemetry};
-use crate::{bench, cluster, dev, eval, import, learn, machine, pki, policy, serve};
+use crate::{bench, cluster, import, learn, machine, pki, policy, serve};
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
 #[derive(Debug, Parser)]
@@ -47,8 +49,8 @@ enum CliCommand {
     #[command(subcommand)]
     Pki(pki::PkiCommand),
     /// Measure the speed of a running cluster or of the vector index.
-    Bench(Box<bench::ann::BenchCommand>),
-    /// Train a model on the data of all domains with federated learning, and serve it.
+    Bench(Box<bench::BenchCommand>),
+    /// Train a model in each circle of domains that may learn together, and serve it there.
     Learn(Box<learn::LearnArgs>),
     /// Train on a public data set, and measure how good and how fair the slates are.
     Eval(eval::EvalArgs),
@@ -77,7 +79,7 @@ pub fn main() -> ExitCode {
         }
         CliCommand::Node(args) => block_on(serve::run_node(args)),
         CliCommand::Router(args) => block_on(serve::run_router(args)),
-        CliCommand::Bench(args) => block_on(bench::ann::run_command(*args)),
+        CliCommand::Bench(args) => block_on(args.run()),
         CliCommand::Learn(args) => block_on(learn::run_command(*args)),
         CliCommand::Eval(args) => result_to_exit_code(eval::run_and_report(&args)),
     }

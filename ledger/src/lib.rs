@@ -7,6 +7,7 @@
 //! the same result. A leader of another domain can hold a statement back, but can't make one.
 
 mod changes;
+mod default_packs;
 mod draft;
 mod ledger;
 mod machines;
@@ -20,6 +21,7 @@ mod staff;
 #[cfg(test)]
 mod tests;
 
+pub use default_packs::{DEFAULT_PACK_FILES, default_packs};
 pub use ledger::Ledger;
 pub use refusal::LedgerRefusal;
 pub use registry::{DomainRecord, NodeRecord};

@@ -7,6 +7,7 @@
     reason = "a test that fails panics"
 )]
 
+#[path = "storage/support/mod.rs"]
 mod support;
 
 use std::fs;

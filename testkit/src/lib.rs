@@ -1,4 +1,5 @@
-//! A simulated network and a simulated disk, for tests and simulations. The product does not contain them.
+//! The tools that tests and simulations of several crates share. The product does not contain them.
 
+pub mod data_sets;
 pub mod disk;
 pub mod network;

@@ -80,12 +80,17 @@ pub fn items() -> Vec<v1::Item> {
     items
 }
 
-/// Writes all items and waits until every router shows some.
+/// Writes all items of the test catalog, as [`add_items`] does.
+pub async fn load(cluster: &Cluster) {
+    add_items(cluster, &items()).await;
+}
+
+/// Writes items and waits until every router shows some.
 ///
 /// # Panics
 /// If an item is refused, or if the items do not arrive.
-pub async fn load(cluster: &Cluster) {
-    let answer = cluster.operator_client("eu").put_items(&items()).await.unwrap();
+pub async fn add_items(cluster: &Cluster, items: &[v1::Item]) {
+    let answer = cluster.operator_client("eu").put_items(items).await.unwrap();
     assert_eq!(answer.errors, [], "every item of the test catalog is valid");
     for domain in ["eu", "us", "in"] {
         let client = cluster.anonymous_client(domain);

@@ -7,10 +7,11 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use bailiwick::client::ApiClient;
-use bailiwick::dev::{DevTokenMinter, Netns, StateLayout, TokenArgs};
+use bailiwick_client::ApiClient;
+use bailiwick_client::dev::{DevTokenMinter, StateLayout, TokenArgs};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::AgeBand;
+use bailiwick_demo::dev::Netns;
 use bailiwick_proto::v1;
 use parking_lot::Mutex;
 

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use bailiwick::client::ApiClient;
-use bailiwick::dev::Netns;
+use bailiwick_client::ApiClient;
 use bailiwick_core::ids::ClusterName;
+use bailiwick_demo::dev::Netns;
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 

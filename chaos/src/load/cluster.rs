@@ -14,8 +14,10 @@ use crate::report::ScenarioReport;
 use crate::workload::grant_consent;
 
 const USER: &str = "crowd";
+/// A second user, whose events do not change the slates of the first.
+const WRITER: &str = "writer";
 
-/// A cluster with items, and with one user who has consented.
+/// A cluster with items, and with two users who have consented.
 pub(super) struct PinnedCluster {
     cluster: Cluster,
     processes: Vec<String>,
@@ -32,7 +34,7 @@ impl PinnedCluster {
         let cluster =
             Cluster::start_with_state(&binary, ClusterMode::ManyProcesses, &path, &settings);
         catalog::load(&cluster).await;
-        grant_consent(&cluster, &[USER.to_owned()]).await;
+        grant_consent(&cluster, &[USER, WRITER].map(str::to_owned)).await;
         let processes = list_pids(&cluster.state_dir());
         report.notes.push(pin_to_cores(&processes));
         Ok(Self { cluster, processes, _state: state })
@@ -40,6 +42,10 @@ impl PinnedCluster {
 
     pub(super) fn user(&self) -> TestUser<'_> {
         TestUser::new(&self.cluster, USER, "EU-DE")
+    }
+
+    pub(super) fn writer(&self) -> TestUser<'_> {
+        TestUser::new(&self.cluster, WRITER, "EU-DE")
     }
 
     /// Returns the resident memory of all processes, in bytes.

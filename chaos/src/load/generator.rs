@@ -4,7 +4,7 @@ use std::io;
 use std::process::Command;
 use std::time::Duration;
 
-use bailiwick::client::{ApiClient, ClientError, RawResponse};
+use bailiwick_client::{ApiClient, ClientError, RawResponse};
 use bailiwick_tests::person::recommend_request;
 use bailiwick_tests::wait::percentile;
 use bytes::Bytes;
@@ -23,7 +23,7 @@ const IN_FLIGHT_MAX: usize = 4096;
 pub(super) struct LoadResult {
     pub(super) asked: usize,
     pub(super) admitted: Vec<Duration>,
-    shed: Vec<Duration>,
+    pub(super) shed: Vec<Duration>,
     pub(super) without_retry_after: usize,
     /// The statuses of other answers, and the errors of connections.
     pub(super) errors: Vec<String>,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 use bailiwick_raft::mutant::MUTANT_ENV_VAR;
+use clap::builder::PossibleValuesParser;
 
 use super::run::{self, SimOutcome};
 use super::scenario::Scenario;
@@ -18,9 +19,8 @@ const KEPT: &str = "kept";
 /// The arguments of `bailiwick-chaos sim` and `meta`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct SimArgs {
-    /// The scenario: `calm`, `power`, `partitions`, `weather`, `disks`, `clocks`, `members` or `everything`. With
-    /// `all`, each seed chooses one. `kept` runs the seeds that failed once.
-    #[arg(default_value = ALL, value_parser = parse_scenario)]
+    /// The scenario. With `all`, each seed chooses one. `kept` runs the seeds that failed once.
+    #[arg(default_value = ALL, value_parser = list_scenarios())]
     pub scenario: String,
     /// Run only this seed.
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
@@ -39,10 +39,8 @@ pub struct SimArgs {
     pub here: bool,
 }
 
-fn parse_scenario(text: &str) -> Result<String, String> {
-    let fine = [ALL, KEPT].contains(&text) || Scenario::from_name(text).is_some();
-    let names = Scenario::ALL.map(Scenario::name).join(", ");
-    fine.then(|| text.to_owned()).ok_or_else(|| format!("one of {ALL}, {KEPT}, {names}"))
+fn list_scenarios() -> PossibleValuesParser {
+    PossibleValuesParser::new([ALL, KEPT].into_iter().chain(Scenario::ALL.map(Scenario::name)))
 }
 
 impl SimArgs {

@@ -4,11 +4,15 @@ use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bailiwick_client::{ApiClient, RouterArgs};
 use bailiwick_core::ids::Jurisdiction;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 use super::BenchError;
+
+/// The router for a bench that has a key or tokens, and names no router.
+const DEFAULT_ROUTER: &str = "http://127.0.0.1:8080";
 
 /// The requests that a bench sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -34,10 +38,12 @@ pub enum Protocol {
 
 /// Send requests to a running cluster at a constant rate, and print the latencies beside those of echo requests.
 #[derive(Debug, Clone, Args)]
+#[command(
+    mut_arg("router", |arg| arg.visible_alias("target")),
+    mut_arg("token", |arg| arg.help("With --tokens: a token with the scopes cluster:admin and items:write")),
+    mut_arg("token_file", |arg| arg.visible_alias("admin-token")),
+)]
 pub struct BenchArgs {
-    /// Public address of the router to measure.
-    #[arg(long, default_value = "http://127.0.0.1:8080")]
-    pub target: String,
     /// Kind of requests to send.
     #[arg(long, value_enum, default_value = "mix")]
     pub workload: Workload,
@@ -59,8 +65,9 @@ pub struct BenchArgs {
     /// Length of the generated vectors. It must be that of the cluster's model.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=2048))]
     pub dimensions: u32,
-    /// Ed25519 key (PEM) that signs the cluster's tokens. The bench signs tokens for its own users with it.
-    #[arg(long, required_unless_present = "tokens", conflicts_with = "tokens")]
+    /// Ed25519 key (PEM) that signs the cluster's tokens. The bench signs tokens for its own users with it. A
+    /// development cluster needs none.
+    #[arg(long, conflicts_with = "tokens")]
     pub key: Option<PathBuf>,
     /// The tokens' issuer.
     #[arg(long, default_value = "bailiwick-dev")]
@@ -77,15 +84,15 @@ pub struct BenchArgs {
     /// File with the users' tokens, one per line, instead of a key.
     #[arg(long)]
     pub tokens: Option<PathBuf>,
-    /// File with a token of the scopes `cluster:admin items:write`, for use with --tokens.
-    #[arg(long, requires = "tokens")]
-    pub admin_token: Option<PathBuf>,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
-    /// Allow a target that is not this machine.
+    /// Allow a router that is not this machine.
     #[arg(long)]
     pub yes_remote: bool,
+    /// The router to measure.
+    #[command(flatten)]
+    pub cluster: RouterArgs,
 }
 
 impl BenchArgs {
@@ -93,21 +100,25 @@ impl BenchArgs {
         Duration::from_secs(self.duration_s.into())
     }
 
-    /// Refuses a target on another machine, unless `--yes-remote` allows it.
-    pub(super) fn check_target(&self) -> Result<(), BenchError> {
-        if self.yes_remote || self.is_loopback() {
-            return Ok(());
+    /// Creates a client without a token. Refuses a router on another machine, unless `--yes-remote` allows it.
+    pub(super) fn connect(&self) -> Result<ApiClient, BenchError> {
+        let mut cluster = self.cluster.clone();
+        if self.key.is_some() || self.tokens.is_some() {
+            cluster.router.get_or_insert_with(|| DEFAULT_ROUTER.to_owned());
         }
-        Err(BenchError::RemoteTarget { target: self.target.clone() })
+        if let Some(target) =
+            cluster.router.clone().filter(|to| !self.yes_remote && !is_loopback(to))
+        {
+            return Err(BenchError::RemoteTarget { target });
+        }
+        Ok(cluster.connect_without_token()?)
     }
+}
 
-    fn is_loopback(&self) -> bool {
-        let Ok(uri) = self.target.parse::<http::Uri>() else { return false };
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let found: Vec<IpAddr> = match (host, 0_u16).to_socket_addrs() {
-            Ok(found) => found.map(|address| address.ip()).collect(),
-            Err(_) => return false,
-        };
-        !found.is_empty() && found.iter().all(IpAddr::is_loopback)
-    }
+fn is_loopback(address: &str) -> bool {
+    let Ok(uri) = address.parse::<http::Uri>() else { return false };
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let Ok(found) = (host, 0_u16).to_socket_addrs() else { return false };
+    let found: Vec<IpAddr> = found.map(|address| address.ip()).collect();
+    !found.is_empty() && found.iter().all(IpAddr::is_loopback)
 }

@@ -1,5 +1,6 @@
 //! The HTTP and gRPC clients of the bench. Both send the same requests.
 
+use bailiwick_client::{ApiClient, ClientError};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -7,10 +8,9 @@ use bytes::Bytes;
 use http::Method;
 use prost::Message as _;
 use serde::Serialize;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 
 use super::{BenchError, Protocol};
-use crate::client::{self, ApiClient, ClientError};
 
 /// The kind of a failed request, as the report's table shows it.
 pub(super) type FailureLabel = &'static str;
@@ -32,7 +32,14 @@ impl BenchClient {
             target: target.clone(),
             problem: error.to_string(),
         };
-        let endpoint = Endpoint::from_shared(target.clone()).map_err(bad)?;
+        let mut endpoint = Endpoint::from_shared(target.clone()).map_err(bad)?;
+        if client.has_tls() {
+            let tls = match client.ca_pem() {
+                Some(pem) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem)),
+                None => ClientTlsConfig::new().with_native_roots(),
+            };
+            endpoint = endpoint.tls_config(tls).map_err(bad)?;
+        }
         Ok(Self::Grpc(endpoint.tcp_nodelay(true).connect().await.map_err(bad)?))
     }
 
@@ -125,7 +132,7 @@ async fn post_json<M: Serialize>(
     if raw.status.is_success() {
         return Ok(raw.body.len());
     }
-    Err(client::parse_response::<serde_json::Value>(&raw)
+    Err(bailiwick_client::parse_response::<serde_json::Value>(&raw)
         .err()
         .map_or("broken", |error| client_error_to_label(&error)))
 }

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use bailiwick_auth::TokenSetupError;
+use bailiwick_client::ClientError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::IdError;
-
-use crate::client::ClientError;
 
 /// The reason why a bench could not run.
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +16,12 @@ pub enum BenchError {
         /// The target.
         target: String,
     },
+    /// The flags name no usable router or token.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The cluster is not one of `bailiwick dev`, and nothing gives tokens for users.
+    #[error("the bench needs tokens for its users: add --key FILE or --tokens FILE")]
+    NoUsers,
     /// The key can't be used.
     #[error("the key can't be used: {0}")]
     Key(#[from] TokenSetupError),
@@ -50,7 +55,7 @@ pub enum BenchError {
         file: PathBuf,
     },
     /// The users' tokens come from a file, but a token for the baseline's echo requests is missing.
-    #[error("the baseline needs a token of scope cluster:admin: add --admin-token FILE")]
+    #[error("the baseline needs a token of scope cluster:admin: add --token-file FILE")]
     NoAdminToken,
     /// The cluster refused a step of the preparation, or did not answer.
     #[error("{step}: {source}")]

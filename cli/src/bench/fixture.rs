@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
+use bailiwick_client::{ApiClient, ClientError};
 use bailiwick_core::ids::{Issuer, Subject, UnixMillis};
 use bailiwick_core::learning::Matrix;
 use bailiwick_core::limits;
@@ -12,7 +13,6 @@ use bailiwick_proto::v1;
 
 use super::{BenchArgs, BenchError};
 use crate::bench::clients::BenchClient;
-use crate::client::{ApiClient, ClientError};
 
 /// Items of one upload.
 const ITEMS_PER_UPLOAD: usize = 2000;
@@ -23,6 +23,7 @@ pub(super) const SLATE_LEN: u32 = limits::SLATE_ITEMS_DEFAULT;
 
 /// The client, tokens, items and echo requests that the load needs.
 pub(super) struct BenchFixture {
+    pub(super) address: String,
     pub(super) client: BenchClient,
     pub(super) user_tokens: Vec<String>,
     pub(super) admin_token: String,
@@ -37,14 +38,14 @@ pub(super) struct BenchFixture {
 impl BenchFixture {
     pub(super) async fn prepare(
         args: &BenchArgs,
+        client: &ApiClient,
         say: &mut impl FnMut(&str),
     ) -> Result<Self, BenchError> {
-        let client = ApiClient::new(&args.target).map_err(preparation_error("the target"))?;
         let (user_tokens, admin_token) = obtain_tokens(args)?;
         if args.items > 0 {
-            put_items(&client, &admin_token, args, say).await?;
+            put_items(client, &admin_token, args, say).await?;
         }
-        let item_ids = consent_and_collect_items(&client, &user_tokens, say).await?;
+        let item_ids = consent_and_collect_items(client, &user_tokens, say).await?;
         let bench_client = BenchClient::open(
             args.over,
             &client.with_deadline(crate::bench::load_generator::DEADLINE),
@@ -54,6 +55,7 @@ impl BenchFixture {
         let echo = v1::EchoRequest::default();
         let (echo_recommend, echo_event) = (echo.clone(), echo);
         let fixture = Self {
+            address: client.address().to_owned(),
             client: bench_client,
             user_tokens,
             admin_token,
@@ -122,12 +124,15 @@ fn obtain_tokens(args: &BenchArgs) -> Result<(Vec<String>, String), BenchError> 
     match (&args.key, &args.tokens) {
         (Some(key), _) => mint_tokens(args, key),
         (None, Some(file)) => {
-            let admin = args.admin_token.as_deref().ok_or(BenchError::NoAdminToken)?;
+            let admin = args.cluster.read_token()?.ok_or(BenchError::NoAdminToken)?;
             let mut user_tokens = read_token_file(file)?;
             user_tokens.truncate(usize::try_from(args.people).unwrap_or(usize::MAX));
-            Ok((user_tokens, read_token_file(admin)?.swap_remove(0)))
+            Ok((user_tokens, admin))
         }
-        (None, None) => Err(BenchError::NoTokens { file: "--tokens".into() }),
+        (None, None) if args.cluster.find_dev_router().is_some() => {
+            mint_tokens(args, &args.cluster.layout().token_key_file())
+        }
+        (None, None) => Err(BenchError::NoUsers),
     }
 }
 

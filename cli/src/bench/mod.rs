@@ -6,17 +6,17 @@
 //! The baseline is an echo request that takes the same path with the same number of bytes. It is measured in the same
 //! run: slices of load and of baseline alternate at the same rate. The JSON report calls it `floor`.
 
-pub mod ann;
 mod args;
 mod clients;
+mod command;
 mod error;
 mod fixture;
 mod load_generator;
 mod plan;
-pub mod recommendation;
 mod report;
 
 pub use args::{BenchArgs, Protocol, Workload};
+pub use command::BenchCommand;
 pub use error::BenchError;
 pub use report::{BenchReport, LatencyRatios, LatencySummary};
 
@@ -31,8 +31,8 @@ use plan::RequestSchedule;
 /// [`BenchError`] if the target is not allowed or does not answer, or if a key or token file can't be read. Also if
 /// the cluster refuses the preparation. Failures under load are not errors: the report counts them.
 pub async fn run(args: &BenchArgs, mut say: impl FnMut(&str)) -> Result<BenchReport, BenchError> {
-    args.check_target()?;
-    let fixture = BenchFixture::prepare(args, &mut say).await?;
+    let client = args.connect()?;
+    let fixture = BenchFixture::prepare(args, &client, &mut say).await?;
     let schedule = RequestSchedule::new(args.rate, args.duration(), args.workload);
     say(&format!(
         "{} requests of load and as many for the baseline, {} per second, {} s in all",

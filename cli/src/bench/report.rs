@@ -79,7 +79,7 @@ impl BenchReport {
             p999: over(load.p999_ms, floor.p999_ms),
         };
         Self {
-            target: args.target.clone(),
+            target: fixture.address.clone(),
             over: args.over,
             workload: args.workload,
             rate: args.rate,

@@ -153,10 +153,15 @@ async fn another_machine_is_not_loaded_by_mistake() {
     assert!(error.to_string().contains("no key file /nowhere"), "{error}");
 }
 
+#[tokio::test]
+async fn a_cluster_is_not_measured_without_a_key() {
+    let error = run(&args("--router http://[::1]:9").unwrap(), |_| ()).await.unwrap_err();
+    assert!(matches!(error, BenchError::NoUsers), "{error}");
+}
+
 #[test]
 fn arguments_have_bounds() {
     for bad in [
-        "",
         "--key k --tokens t",
         "--key k --rate 0",
         "--key k --rate 1000000",

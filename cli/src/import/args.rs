@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use bailiwick_client::RouterArgs;
+use bailiwick_import::places::place_to_code;
 use bailiwick_import::{
     ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress, parse_age_band,
 };
@@ -9,7 +11,8 @@ use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
 
-use crate::data::place_to_code;
+const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:write` for items. Give one for each domain. \
+    A development cluster needs none";
 
 /// The subcommands of `bailiwick import`.
 #[derive(Debug, Subcommand)]
@@ -22,6 +25,7 @@ pub(crate) enum ImportCommand {
 
 /// The arguments for any file.
 #[derive(Debug, Args)]
+#[command(mut_arg("token", |arg| arg.help(TOKEN_HELP)))]
 pub(crate) struct FileArgs {
     /// CSV, TSV, JSON, XML, a spreadsheet or Parquet, also with gzip or zstd. `-` is standard input.
     pub(super) file: PathBuf,
@@ -53,35 +57,7 @@ pub(crate) struct FileArgs {
     #[arg(long, value_name = "LINE", default_value_t = 1, conflicts_with = "dry_run")]
     pub(super) from_line: u64,
     #[command(flatten)]
-    pub(super) cluster: ClusterArgs,
-}
-
-/// The cluster to import into.
-#[derive(Args)]
-#[command(next_help_heading = "Cluster")]
-pub(super) struct ClusterArgs {
-    /// Address of any router, https://host:port. The default is the development cluster in --dir.
-    #[arg(long, value_name = "URL", alias = "url")]
-    pub(super) router: Option<String>,
-    /// Token with the scope `import` for events, or `items:write` for items. Give one for each domain.
-    #[arg(long = "token", value_name = "TOKEN")]
-    pub(super) tokens: Vec<String>,
-    /// File with such a token. It is read before each call, so it can be renewed during a long import.
-    #[arg(long = "token-file", value_name = "FILE")]
-    pub(super) token_files: Vec<PathBuf>,
-    /// PEM file with further CAs to trust.
-    #[arg(long, value_name = "FILE")]
-    pub(super) ca_file: Option<PathBuf>,
-    /// State folder of the development cluster.
-    #[arg(long, default_value = ".bailiwick")]
-    pub(super) dir: PathBuf,
-}
-
-impl std::fmt::Debug for ClusterArgs {
-    /// Omits the tokens.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterArgs").field("router", &self.router).finish_non_exhaustive()
-    }
+    pub(super) cluster: RouterArgs,
 }
 
 /// The arguments for a file of events.

@@ -11,14 +11,14 @@ use indicatif::ProgressBar;
 use super::batches::BatchSink as _;
 use super::error::ImportError;
 use super::items::ItemSink;
-use super::router_client::RouterClient;
+use super::retrying_client::RetryingClient;
 
 /// The most items that are looked up for a warning. They show whether two exports use the same ids.
 const CHECKED_ITEMS_MAX: usize = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
 
 pub(super) struct CatalogCheck {
-    router: RouterClient,
+    router: RetryingClient,
     /// The sink for the missing items, if they are to be added.
     additions: Option<ItemSink>,
     checked: HashSet<String>,
@@ -28,7 +28,7 @@ pub(super) struct CatalogCheck {
 }
 
 impl CatalogCheck {
-    pub(super) fn new(router: RouterClient, adds_items: bool) -> Self {
+    pub(super) fn new(router: RetryingClient, adds_items: bool) -> Self {
         let additions = adds_items.then(|| ItemSink::new(router.clone(), ProgressBar::hidden()));
         Self {
             router,
@@ -95,7 +95,7 @@ impl CatalogCheck {
 }
 
 async fn find_missing_items<'a>(
-    router: &RouterClient,
+    router: &RetryingClient,
     rows: impl Iterator<Item = &'a EventRow>,
 ) -> Result<Vec<&'a EventRow>, ImportError> {
     let lookups = stream::iter(rows).map(async |row| {

@@ -2,11 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use bailiwick_client::ClientError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_import::ReadError;
-
-use crate::client::ClientError;
-use crate::dev::DevError;
 
 /// The reason why an import did not start, or did not end.
 #[derive(Debug, thiserror::Error)]
@@ -15,28 +13,14 @@ pub(crate) enum ImportError {
     Read { file: PathBuf, source: ReadError },
     #[error("{} can't be used: {problem}", file.display())]
     File { file: PathBuf, problem: String },
-    #[error("no development cluster is in {}: run this in the folder of `bailiwick dev`, give --router and --token, or try --dry-run", .0.display())]
-    NoCluster(PathBuf),
-    #[error("--router needs --token or --token-file")]
-    NoToken,
     #[error(
         "the file does not say where its people live, and their law decides what is stored: add --home, as in --home DE --age 18+"
     )]
     NoHome,
     #[error("--home {home} can't be used: {reason}")]
     UnusableHome { home: String, reason: String },
-    #[error("`{0}` is no address of a router: write https://host:port or http://host:port")]
-    InvalidAddress(String),
-    #[error(
-        "the cluster names the router {0}, which has no TLS: correct `edges` in the routers' settings"
-    )]
-    InsecureEdge(String),
-    #[error("no HTTP client can be made ({0}): check --ca-file and the proxy settings")]
-    HttpSetup(#[from] reqwest::Error),
-    #[error("{0}; {advice}", advice = advise_on(.0))]
+    #[error("{0}{advice}", advice = advise_on(.0))]
     Client(#[from] ClientError),
-    #[error(transparent)]
-    Dev(#[from] Box<DevError>),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("interrupted")]
@@ -83,18 +67,18 @@ impl ImportError {
 
 fn advise_on(error: &ClientError) -> &'static str {
     match (error, error.kind()) {
-        (ClientError::Unreachable { problem, .. }, _) if problem.contains("certificate") => {
-            "check the host name, or name the CA with --ca-file"
-        }
-        (ClientError::Unreachable { .. }, _) => "check that the cluster runs at this address",
-        (ClientError::Redirect { .. }, _) => "give that address as --router",
-        (_, ErrorKind::Unauthenticated) => "get a new token",
+        (ClientError::NoCluster { .. }, _) => "; --dry-run needs no cluster",
+        (ClientError::Unreachable { problem, .. }, _) if problem.contains("certificate") => "",
+        (ClientError::Unreachable { .. }, _) => "; check that the cluster runs at this address",
+        (ClientError::Redirect { .. }, _) => "; give that address as --router",
+        (_, ErrorKind::Unauthenticated) => "; get a new token",
         (_, ErrorKind::Refused) => {
-            "events need a token with the scope `import`, items one with `items:write`"
+            "; events need a token with the scope `import`, items one with `items:write`"
         }
-        (_, ErrorKind::NotFound | ErrorKind::Invalid) => {
-            "check the token, and that --router names a router of this version"
+        (ClientError::Failed { .. }, ErrorKind::NotFound | ErrorKind::Invalid) => {
+            "; check the token, and that --router names a router of this version"
         }
-        _ => "check that the nodes run and have room on their disks",
+        (_, ErrorKind::Invalid) => "",
+        _ => "; check that the nodes run and have room on their disks",
     }
 }

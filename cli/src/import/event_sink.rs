@@ -10,12 +10,11 @@ use indicatif::ProgressBar;
 use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
 use super::catalog_check::CatalogCheck;
-use super::cluster::ClusterClients;
 use super::error::{ImportError, ResumePoint};
 use super::event_spool::{EventSpool, NumberedEvent};
 use super::homes::{EVENTS_PATH, HomeDirectory};
 use super::output::StoredEvents;
-use super::router_client::RouterClient;
+use super::retrying_client::{ClusterClients, RetryingClient};
 
 /// The rows of one call. They stay far below the limit of 64 MiB.
 const CALL_ROWS: usize = 5000;
@@ -132,7 +131,7 @@ impl BatchSink for EventSink {
 
 /// Returns the answer to each call, and its left-out rows by their lines in the file.
 async fn send_events(
-    router: &RouterClient,
+    router: &RetryingClient,
     mut events: Vec<NumberedEvent>,
     progress: &ProgressBar,
 ) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {

@@ -1,5 +1,6 @@
 //! `bailiwick import events`.
 
+use bailiwick_import::places::place_to_code;
 use bailiwick_import::{
     ColumnRole, EventFile, EventOptions, EventRow, Interpretation, ItemFile, ReadOptions,
     ReadSummary, RowReport,
@@ -7,19 +8,20 @@ use bailiwick_import::{
 
 use super::args::EventArgs;
 use super::batches::{BatchSender, break_on_error};
-use super::cluster::ClusterClients;
+use super::dev_variants;
 use super::error::ImportError;
 use super::event_sink::EventSink;
 use super::output::{ImportOutcome, ImportOutput, StoredEvents};
 use super::progress::{create_bar, with_spinner};
-use crate::data::place_to_code;
+use super::retrying_client::ClusterClients;
 
 pub(super) fn import_events(
     args: &EventArgs,
     output: &mut ImportOutput<'_>,
 ) -> Result<(), ImportError> {
     let common = &args.common;
-    let clients = (!common.dry_run).then(|| common.cluster.create_clients()).transpose()?;
+    let clients =
+        (!common.dry_run).then(|| ClusterClients::connect(&common.cluster)).transpose()?;
     let options = build_options(args)?;
     let has_variants = !options.variants.is_empty();
     let file = with_spinner(|progress| {
@@ -39,7 +41,7 @@ pub(super) fn import_events(
 }
 
 fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
-    let mut variants = args.common.cluster.load_variants()?;
+    let mut variants = dev_variants::load_variants(&args.common.cluster)?;
     if let Some(path) = &args.items {
         let shared = args.common.to_options(Default::default());
         let options = ReadOptions {

@@ -2,22 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_client::ClientError;
 use bailiwick_proto::v1;
 use http::Method;
 
-use super::cluster::ClusterClients;
 use super::error::ImportError;
-use super::router_client::RouterClient;
-use crate::client::ClientError;
+use super::retrying_client::{ClusterClients, RetryingClient};
 
-pub(super) const EVENTS_PATH: &[&str] = &["import", "events"];
+pub(super) const EVENTS_PATH: &str = "/v1/import/events";
 /// The most codes of one call.
 const HOMES_MAX: usize = 1000;
 
 pub(super) struct HomeDirectory {
-    any_router: RouterClient,
+    any_router: RetryingClient,
     /// The router of each domain that has a token.
-    routers: BTreeMap<String, RouterClient>,
+    routers: BTreeMap<String, RetryingClient>,
     /// The domain of each code that was asked last.
     domains: BTreeMap<String, String>,
 }
@@ -54,7 +53,7 @@ impl HomeDirectory {
     pub(super) fn find_router(
         &self,
         home: Option<&String>,
-    ) -> Result<(&String, &RouterClient), String> {
+    ) -> Result<(&String, &RetryingClient), String> {
         let domain = match home {
             Some(home) => self.domains.get(home).ok_or("the cluster has no pack for this home")?,
             None => {
@@ -68,14 +67,14 @@ impl HomeDirectory {
 }
 
 async fn ask_homes(
-    client: &RouterClient,
+    client: &RetryingClient,
     homes: Vec<String>,
 ) -> Result<v1::ResolveHomesResponse, ImportError> {
-    client.post_message(&["import", "homes"], &v1::ResolveHomesRequest { homes }).await
+    client.post_message("/v1/import/homes", &v1::ResolveHomesRequest { homes }).await
 }
 
 /// Sends a call without rows. So a foreign router shows itself before any row has reached it.
-async fn probe_router(client: &RouterClient) -> Result<RouterClient, ImportError> {
+async fn probe_router(client: &RetryingClient) -> Result<RetryingClient, ImportError> {
     match client.send_lines(Method::POST, EVENTS_PATH, [(); 0]).await {
         Ok(serde::de::IgnoredAny)
         | Err(ImportError::Client(ClientError::Failed {
@@ -83,7 +82,7 @@ async fn probe_router(client: &RouterClient) -> Result<RouterClient, ImportError
             ..
         })) => Ok(client.clone()),
         Err(ImportError::Client(ClientError::Redirect { to })) => {
-            client.with_address(to.trim_end_matches("/v1/import/events"))
+            client.with_address(to.trim_end_matches(EVENTS_PATH))
         }
         Err(error) => Err(error),
     }

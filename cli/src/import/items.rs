@@ -1,5 +1,6 @@
 //! `bailiwick import items`.
 
+use bailiwick_import::places::place_to_code;
 use bailiwick_import::{ItemFile, ItemRow, ReadSummary, RowReport};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::validate_item;
@@ -8,21 +9,21 @@ use indicatif::ProgressBar;
 
 use super::args::FileArgs;
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
+use super::dev_variants;
 use super::error::ImportError;
 use super::output::{ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
-use super::router_client::RouterClient;
-use crate::data::place_to_code;
+use super::retrying_client::{ClusterClients, RetryingClient};
 
 pub(super) struct ItemSink {
-    router: RouterClient,
+    router: RetryingClient,
     progress: ProgressBar,
     pub(super) upserted: u64,
     pub(super) refused: RowReport,
 }
 
 impl ItemSink {
-    pub(super) fn new(router: RouterClient, progress: ProgressBar) -> Self {
+    pub(super) fn new(router: RetryingClient, progress: ProgressBar) -> Self {
         Self { router, progress, upserted: 0, refused: RowReport::default() }
     }
 }
@@ -35,7 +36,7 @@ impl BatchSink for ItemSink {
     async fn send_batch(&mut self, rows: Vec<(u64, v1::Item)>) -> Result<(), ImportError> {
         let answer: v1::PutItemsResponse = self
             .router
-            .send_lines(Method::PUT, &["items"], rows.iter().map(|(_, item)| item))
+            .send_lines(Method::PUT, "/v1/items", rows.iter().map(|(_, item)| item))
             .await?;
         self.upserted += u64::from(answer.upserted);
         for error in &answer.errors {
@@ -50,7 +51,7 @@ pub(super) fn import_items(
     args: &FileArgs,
     output: &mut ImportOutput<'_>,
 ) -> Result<(), ImportError> {
-    let clients = (!args.dry_run).then(|| args.cluster.create_clients()).transpose()?;
+    let clients = (!args.dry_run).then(|| ClusterClients::connect(&args.cluster)).transpose()?;
     let file = with_spinner(|progress| ItemFile::open(&args.file, &args.to_options(progress)));
     let file = file.map_err(ImportError::read_error(&args.file))?;
     output.show_interpretation(&args.file, &file.interpretation())?;
@@ -59,7 +60,7 @@ pub(super) fn import_items(
             visit_items(&file, args, |row| Ok(output.show_row(&row, || format_row(&row))?))?;
         return output.show_summary(&summary, ImportOutcome::DryRun);
     };
-    let mut variants = args.cluster.load_variants()?;
+    let mut variants = dev_variants::load_variants(&args.cluster)?;
     let bar = create_bar(file.row_count(), args.from_line);
     let mut sender = BatchSender::start(
         async { Ok(ItemSink::new(clients.first, bar.clone())) },
@@ -71,7 +72,7 @@ pub(super) fn import_items(
     bar.finish_and_clear();
     summary.reported.add_report(sink.refused);
     file.update_variants(&mut variants);
-    if !args.cluster.save_variants(&variants)? && !variants.is_empty() {
+    if !dev_variants::save_variants(&args.cluster, &variants)? && !variants.is_empty() {
         summary.notes.push(
             "If your orders name SKUs, give this file to `import events` with --items.".to_owned(),
         );

@@ -5,7 +5,7 @@
 mod args;
 mod batches;
 mod catalog_check;
-mod cluster;
+mod dev_variants;
 mod error;
 mod event_sink;
 mod event_spool;
@@ -14,7 +14,7 @@ mod homes;
 mod items;
 mod output;
 mod progress;
-mod router_client;
+mod retrying_client;
 
 pub(crate) use args::ImportCommand;
 

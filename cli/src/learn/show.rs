@@ -2,24 +2,8 @@
 
 use std::fmt::Write as _;
 
+use bailiwick_client::learning::format_progress;
 use bailiwick_proto::v1;
-
-/// Formats the progress of a run as one line.
-pub(super) fn format_progress(run: &v1::LearningRun) -> String {
-    let v1::LearningRun { phase, done, rounds, attempts, items, domains, why, .. } = run;
-    let mut line = format!("{phase}: round {done} of {rounds}, {items} items");
-    let domains = if domains.is_empty() { &run.circle } else { domains };
-    if !domains.is_empty() {
-        let _ = write!(line, ", {}", domains.join(" "));
-    }
-    if *attempts > 1 {
-        let _ = write!(line, ", {attempts} attempts");
-    }
-    if let Some(why) = why {
-        let _ = write!(line, " ({why})");
-    }
-    line
-}
 
 fn format_model(what: &str, model: &v1::LearnedModel) -> String {
     let v1::LearnedModel {

@@ -250,7 +250,7 @@ impl Joiner {
         // Packs that the operator has put there stay as they are.
         if !policies.exists() {
             fs::create_dir(&policies).map_err(FileError::io("create", &policies))?;
-            crate::dev::packs::TEXTS
+            bailiwick_ledger::DEFAULT_PACK_FILES
                 .iter()
                 .try_for_each(|(name, text)| write_file(&policies.join(name), text))?;
         }

@@ -1,11 +1,13 @@
-//! The test suite for both transports. Each test runs in memory and over QUIC.
+//! Tests of links and certificates. Each of the `stories` runs in memory and over QUIC.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)] // tests
 #![allow(unreachable_pub)] // one binary
 
 mod handler;
 mod memory;
+mod pki;
 mod quic;
 mod stories;
+mod weather;
 mod world;
 
 macro_rules! suite {

@@ -25,7 +25,7 @@ use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TrustBundle};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::net::TcpListener;
 
 pub use assemble::NodeComponents;
@@ -92,7 +92,16 @@ impl NodeCore {
     ///
     /// # Errors
     /// [`StartError`] when the data directory or a key can't be used.
-    pub async fn open(parts: NodeParts<'_>, tasks: TaskSupervisor) -> Result<Self, StartError> {
+    // An `async fn` is compiled by each crate that awaits it, with all that it calls. A boxed one is compiled here, once.
+    #[inline(never)]
+    pub fn open(
+        parts: NodeParts<'_>,
+        tasks: TaskSupervisor,
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(Self::open_parts(parts, tasks))
+    }
+
+    async fn open_parts(parts: NodeParts<'_>, tasks: TaskSupervisor) -> Result<Self, StartError> {
         let NodeParts {
             config,
             identity,
@@ -201,7 +210,18 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`] when a file, a port, the data directory or a key can't be used.
-    pub async fn start(config: NodeConfig, tasks: &TaskSupervisor) -> Result<Self, StartError> {
+    #[inline(never)] // see `NodeCore::open`
+    pub fn start(
+        config: NodeConfig,
+        tasks: &TaskSupervisor,
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(Self::open_and_serve(config, tasks))
+    }
+
+    async fn open_and_serve(
+        config: NodeConfig,
+        tasks: &TaskSupervisor,
+    ) -> Result<Self, StartError> {
         let certificates =
             Arc::new(ProcessCertificates::load(&config.credentials_dir, &config.trust_dir)?);
         let identity = certificates.credentials.identity().clone();

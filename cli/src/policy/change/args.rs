@@ -2,11 +2,15 @@
 
 use std::path::PathBuf;
 
+use bailiwick_client::RouterArgs;
+use bailiwick_client::dev::StaffMember;
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_ledger::{PublicKey, StaffRole};
 use clap::{Args, Subcommand};
 
 pub(super) const EFFECT_DAYS: u32 = 7;
+const TOKEN_HELP: &str = "Token with the scope policy:read, and for changes policy:write or policy:approve. It counts only \
+    at a router of your domain";
 
 /// The subcommands of `bailiwick policy` for a running cluster.
 #[derive(Debug, Subcommand)]
@@ -171,40 +175,28 @@ pub struct DraftTarget {
     cluster: LawClusterArgs,
 }
 
-#[derive(Args)]
-#[command(next_help_heading = "Cluster and person")]
+/// The router, and the person who acts.
+#[derive(Debug, Args)]
+#[command(
+    next_help_heading = "Person and output",
+    mut_arg("router", |arg| arg.global(true).env("BAILIWICK_POLICY_ROUTER")),
+    mut_arg("token", |arg| arg.global(true).help(TOKEN_HELP)),
+    mut_arg("token_file", |arg| arg.global(true).env("BAILIWICK_POLICY_TOKEN_FILE")),
+    mut_arg("ca_file", |arg| arg.global(true)),
+    mut_arg("dir", |arg| arg.global(true)),
+)]
 pub struct LawClusterArgs {
-    /// Address of a router of your domain. The default is the development cluster in --dir.
-    #[arg(long, global = true, value_name = "URL", alias = "url", env = "BAILIWICK_POLICY_ROUTER")]
-    pub(super) router: Option<String>,
-    /// Token with the scope policy:read, and for changes policy:write or policy:approve.
-    #[arg(long, global = true)]
-    pub(super) token: Option<String>,
-    /// File with such a token.
-    #[arg(long, global = true, value_name = "FILE", env = "BAILIWICK_POLICY_TOKEN_FILE")]
-    pub(super) token_file: Option<PathBuf>,
     /// File with your private key.
     #[arg(long, global = true, value_name = "FILE", env = "BAILIWICK_POLICY_KEY")]
     pub(super) key: Option<PathBuf>,
-    /// PEM file with further CAs to trust.
-    #[arg(long, global = true, value_name = "FILE")]
-    pub(super) ca_file: Option<PathBuf>,
     /// Act as one of the development cluster's staff, for example ada, ben or cleo.
     #[arg(long = "as", global = true, value_name = "PERSON")]
-    pub(super) dev_person: Option<crate::dev::StaffMember>,
-    /// State folder of the development cluster.
-    #[arg(long, global = true, default_value = ".bailiwick")]
-    pub(super) dir: PathBuf,
+    pub(super) dev_person: Option<StaffMember>,
     /// Print JSON.
     #[arg(long, global = true)]
     pub(super) json: bool,
-}
-
-impl std::fmt::Debug for LawClusterArgs {
-    /// Omits the token.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LawClusterArgs").field("router", &self.router).finish_non_exhaustive()
-    }
+    #[command(flatten)]
+    pub(super) router: RouterArgs,
 }
 
 impl ChangeCommand {

@@ -2,11 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use bailiwick_client::ClientError;
+use bailiwick_client::staff_key::KeyFileError;
 use bailiwick_core::error_kind::ErrorKind;
-
-use super::key_file::KeyFileError;
-use crate::client::ClientError;
-use crate::dev::DevError;
 
 /// The exit code of a change that is stored, but that some nodes may not know yet.
 pub(super) const STILL_SPREADING: u8 = 6;
@@ -31,12 +29,8 @@ pub(super) enum ChangeError {
     Declined,
     #[error("{}", describe_client_error(.0))]
     Client(#[from] ClientError),
-    #[error("no HTTP client can be made ({0}): check --ca-file and the proxy settings")]
-    HttpSetup(#[from] reqwest::Error),
     #[error(transparent)]
     Key(#[from] KeyFileError),
-    #[error(transparent)]
-    Dev(#[from] Box<DevError>),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
@@ -49,7 +43,12 @@ impl ChangeError {
     /// Returns 1 for bad input, 2 for wrong flags, 3 for a missing right, 4 for a step out of order, 5 for no answer.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
-            Self::Usage(_) => 2,
+            Self::Usage(_)
+            | Self::Client(
+                ClientError::Usage(_)
+                | ClientError::NoCluster { .. }
+                | ClientError::InvalidAddress { .. },
+            ) => 2,
             Self::Client(error) => match error.kind() {
                 ErrorKind::Invalid | ErrorKind::NotFound => 1,
                 ErrorKind::Unauthenticated | ErrorKind::Refused => 3,

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use bailiwick_client::staff_key;
 use bailiwick_ledger::{KeyGrant, PublicKey, StaffAction};
 use bailiwick_proto::v1;
 use serde_json::json;
 
 use super::args::{KeyCommand, KeyHolder, LawClusterArgs};
-use super::{ChangeError, CommandReport, LawClient, key_file};
+use super::{ChangeError, CommandReport, LawClient};
 
 pub(super) async fn execute(
     command: &KeyCommand,
@@ -16,7 +17,7 @@ pub(super) async fn execute(
     let action = match command {
         KeyCommand::New { file, domain, holder } => return create_key(file, domain, holder),
         KeyCommand::Show { file } => {
-            let key = key_file::read_key(file)?.public_key();
+            let key = staff_key::read_key(file)?.public_key();
             return Ok(CommandReport::new(&json!({ "key": key }), vec![key.to_string()]));
         }
         KeyCommand::List => {
@@ -43,7 +44,7 @@ impl KeyHolder {
 }
 
 fn create_key(file: &Path, domain: &str, holder: &KeyHolder) -> Result<CommandReport, ChangeError> {
-    let grant = holder.to_grant(key_file::create_key(file)?.public_key());
+    let grant = holder.to_grant(staff_key::create_key(file)?.public_key());
     let KeyGrant { person, key, roles } = &grant;
     let fields = toml::to_string(&grant).map_err(ChangeError::file_error(file))?;
     let snippet = format!("[[domains.{domain}.keys]]\n{fields}");

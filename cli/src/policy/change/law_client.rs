@@ -1,98 +1,43 @@
-//! Calls the law's API as one person. The flags name the cluster, or else the folder of `bailiwick dev` does.
+//! Calls the law's API as one person.
 
-use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
+use bailiwick_client::{ApiClient, staff_key};
 use bailiwick_ledger::{StaffAction, StaffStatement};
 use bailiwick_proto::v1;
-use reqwest::{RequestBuilder, Url};
+use http::{HeaderName, HeaderValue};
 use serde::de::DeserializeOwned;
 
+use super::ChangeError;
 use super::args::LawClusterArgs;
-use super::{ChangeError, key_file};
-use crate::client::parse_response;
-use crate::dev::{StaffMember, StateLayout};
-use crate::https;
+
+/// The time that a router gets for a call. A change waits for all nodes, and an effect replays logged decisions.
+const ROUTER_TIMEOUT_MS: &str = "30000";
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LawClient {
-    http: reqwest::Client,
-    address: Url,
-    token: String,
+    client: ApiClient,
     key_file: Option<PathBuf>,
     /// The state of the law when the command began.
     pub(super) status: v1::LawStatus,
 }
 
-impl LawClusterArgs {
-    /// Returns the router's address, and the made-up person if the router is one of `dev`.
-    fn find_router(
-        &self,
-        layout: &StateLayout,
-    ) -> Result<(String, Option<StaffMember>), ChangeError> {
-        let Some(address) = &self.router else {
-            let person = self.dev_person.unwrap_or_default();
-            let words = "no development cluster is here: give --router, --token-file and --key, or its folder as --dir";
-            let router = person.find_router(layout).map_err(|_| ChangeError::Usage(words))?;
-            return Ok((router.api_url(), Some(person)));
-        };
-        let works_there = |person: &StaffMember| {
-            self.dev_person.is_none_or(|named| named == *person)
-                && person
-                    .find_router(layout)
-                    .is_ok_and(|router| router.api_url() == address.trim_end_matches('/'))
-        };
-        match StaffMember::ALL.into_iter().find(works_there) {
-            None if self.dev_person.is_some() => Err(ChangeError::Usage(
-                "--as works only at that person's development router: leave out --router and BAILIWICK_POLICY_ROUTER",
-            )),
-            person => Ok((address.clone(), person)),
-        }
-    }
-}
-
 impl LawClient {
     pub(super) async fn connect(args: &LawClusterArgs) -> Result<Self, ChangeError> {
-        let layout = StateLayout::new(&args.dir);
-        let (address, person) = args.find_router(&layout)?;
-        let address = https::parse_address(&address)
-            .ok_or(ChangeError::Usage("--router: write https://host:port or http://host:port"))?;
-        let read = |file: &PathBuf| fs::read(file).map_err(ChangeError::file_error(file));
-        let token = match (&args.token, &args.token_file, person) {
-            (Some(token), ..) => token.clone(),
-            // `decode` heeds a byte order mark, also that of UTF-16.
-            (_, Some(file), _) => encoding_rs::UTF_8.decode(&read(file)?).0.into_owned(),
-            (.., Some(person)) => person.mint_token(&layout).map_err(Box::new)?,
-            _ => return Err(ChangeError::Usage("--router needs --token or --token-file")),
-        };
-        let authorities = args.ca_file.as_ref().map(read).transpose()?;
-        let mut client = Self {
-            // Reading the system's CAs takes longer than a call to a local router.
-            http: https::configure_client(&address, authorities.as_deref())?
-                .tls_built_in_root_certs(address.scheme() == "https")
-                .build()?,
-            address,
-            // The last word also fits `Bearer TOKEN`.
-            token: token.split_whitespace().next_back().unwrap_or_default().to_owned(),
-            key_file: args.key.clone().or(args.dev_person.map(|person| person.key_file(&layout))),
-            status: v1::LawStatus::default(),
-        };
-        client.status = client.fetch("status").await?;
-        Ok(client)
-    }
-
-    fn format_url(&self, path: &str) -> String {
-        format!("{}{path}", self.address.as_str().trim_end_matches('/'))
-    }
-
-    async fn send<A: DeserializeOwned>(&self, request: RequestBuilder) -> Result<A, ChangeError> {
-        let request = request.bearer_auth(&self.token).header("x-request-timeout-ms", "30000");
-        Ok(parse_response(&https::fetch_response(&self.address, request).await?)?)
+        let client = args.router.connect(args.dev_person)?.with_deadline(CALL_TIMEOUT).with_header(
+            HeaderName::from_static("x-request-timeout-ms"),
+            HeaderValue::from_static(ROUTER_TIMEOUT_MS),
+        );
+        let dev_key = args.dev_person.map(|person| person.key_file(&args.router.layout()));
+        let status = client.get("/v1/policies/status").await?;
+        Ok(Self { client, key_file: args.key.clone().or(dev_key), status })
     }
 
     /// Gets a path below `/v1/policies/`.
     pub(super) async fn fetch<A: DeserializeOwned>(&self, path: &str) -> Result<A, ChangeError> {
-        self.send(self.http.get(self.format_url(&format!("/v1/policies/{path}")))).await
+        Ok(self.client.get(&format!("/v1/policies/{path}")).await?)
     }
 
     pub(super) async fn sign_and_send<A: DeserializeOwned>(
@@ -101,10 +46,10 @@ impl LawClient {
         source: Option<String>,
     ) -> Result<A, ChangeError> {
         let words = "this step needs a signature: give --key FILE, or with `dev` a person, such as --as ada";
-        let key = key_file::read_key(self.key_file.as_ref().ok_or(ChangeError::Usage(words))?)?;
-        let url = self.format_url(&action.http_path());
+        let key = staff_key::read_key(self.key_file.as_ref().ok_or(ChangeError::Usage(words))?)?;
+        let path = action.http_path();
         let statement = StaffStatement::new(&self.status.audience, system_clock(), action);
-        self.send(self.http.post(url).json(&statement.sign(&key, source))).await
+        Ok(self.client.post(&path, &statement.sign(&key, source)).await?)
     }
 
     pub(super) fn find_draft_id(&self, prefix: &str) -> Result<String, ChangeError> {

@@ -2,7 +2,6 @@
 
 mod args;
 mod error;
-pub(crate) mod key_file;
 mod keys;
 mod law_client;
 mod output;

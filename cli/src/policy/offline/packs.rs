@@ -41,7 +41,7 @@ pub(super) fn load_or_default(
         return load_packs(dir, report);
     }
     report.add_remark("using the default packs; --packs DIR names your own");
-    Some(LoadedPacks { set: crate::dev::default_packs(), paths: BTreeMap::new() })
+    Some(LoadedPacks { set: bailiwick_ledger::default_packs(), paths: BTreeMap::new() })
 }
 
 /// Reads every `.toml` file of `dir`. Reports each error with file, line and column.
@@ -88,7 +88,7 @@ pub(super) fn load_neighbors(path: &Path, file: &PackFile) -> PackSet {
                 || set.unusable_packs().any(|pack| pack == parent.as_str())
         })
     };
-    beside.filter(has_parent).unwrap_or_else(crate::dev::default_packs)
+    beside.filter(has_parent).unwrap_or_else(bailiwick_ledger::default_packs)
 }
 
 /// Returns the `.toml` files of a folder, or the path itself if it is a file.

@@ -1,0 +1,52 @@
+//! Plants bugs to prove that the simulation's checks can fail. Each bug must be found by the promise that it breaks.
+//! `bailiwick-chaos mutants --ground real` looks for them on real processes.
+
+use std::process::Command;
+
+fn is_found(mutant: &str) {
+    let arguments = ["mutants", "--ground", "sim", "--only", mutant];
+    let done =
+        Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos")).args(arguments).output().unwrap();
+    let report = String::from_utf8_lossy(&done.stdout);
+    assert!(done.status.success(), "{report}\n{}", String::from_utf8_lossy(&done.stderr));
+}
+
+macro_rules! mutants {
+    ($($test:ident: $name:literal,)*) => {
+        $(#[test] fn $test() { is_found($name); })*
+
+        #[test]
+        fn no_mutant_is_forgotten() {
+            let all = bailiwick_raft::mutant::Mutant::ALL.map(bailiwick_raft::mutant::Mutant::name);
+            assert_eq!(all.as_slice(), [$($name),*]);
+        }
+    };
+}
+
+mutants! {
+    a_sync_that_is_skipped: "skip-sync",
+    an_acknowledgement_before_the_quorum: "acknowledge-early",
+    a_consent_that_is_never_read_again: "stale-consent",
+    an_event_that_counts_twice: "count-twice",
+    a_pack_that_grants_everything: "widen-pack",
+    a_key_that_goes_abroad: "tell-abroad",
+    a_leader_that_resumes_its_term: "resume-term",
+    a_vote_that_is_granted_twice: "grant-twice",
+    a_position_that_falls: "applied-falls",
+    a_command_that_some_skip: "skip-apply",
+    a_read_that_is_not_confirmed: "stale-read",
+    a_replica_that_gives_up: "give-up",
+    an_excluded_item_that_is_shown: "show-excluded",
+    a_floor_that_is_forgotten: "forget-floors",
+    a_member_from_abroad: "admit-abroad",
+    a_life_that_comes_back: "revive-erased",
+    rules_that_some_apply_too_early: "new-rules-early",
+    a_message_in_another_member_s_name: "believe-sender",
+    a_pack_that_only_a_leader_vouches_for: "believe-leader",
+    a_snapshot_with_another_law: "believe-snapshot",
+    a_law_that_is_acknowledged_too_early: "settle-early",
+    a_drained_node_that_leads: "lead-while-drained",
+    a_removed_node_that_votes: "keep-removed",
+    an_epoch_that_one_node_alone_has: "epoch-early",
+    a_revoked_certificate_that_counts: "trust-revoked",
+}

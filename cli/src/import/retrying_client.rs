@@ -1,0 +1,127 @@
+//! The calls of an import. Each may be repeated without harm, so this repeats those that fail for a while.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bailiwick_client::{ApiClient, ClientError, RouterArgs, encode_lines, parse_response};
+use bailiwick_core::error_kind::ErrorKind;
+use bytes::Bytes;
+use http::{HeaderValue, Method, StatusCode, header};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::error::ImportError;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// A call is repeated for this long. An election or a restart takes less.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+const JSON: &str = "application/json";
+
+/// One client for each token.
+pub(super) struct ClusterClients {
+    pub(super) first: RetryingClient,
+    pub(super) others: Vec<RetryingClient>,
+}
+
+impl ClusterClients {
+    pub(super) fn connect(cluster: &RouterArgs) -> Result<Self, ImportError> {
+        let (first, others) = cluster.connect_each("import", "import items:write")?;
+        Ok(Self {
+            first: RetryingClient::new(&first),
+            others: others.iter().map(RetryingClient::new).collect(),
+        })
+    }
+}
+
+/// A client of one router, with one token.
+#[derive(Clone)]
+pub(super) struct RetryingClient {
+    client: ApiClient,
+    /// Without any answer so far, silence means a wrong address. Then waiting does not help.
+    has_answered: Arc<AtomicBool>,
+}
+
+impl RetryingClient {
+    fn new(client: &ApiClient) -> Self {
+        Self { client: client.with_deadline(CALL_TIMEOUT), has_answered: Arc::default() }
+    }
+
+    /// Returns a client with the same token for another router of the cluster.
+    pub(super) fn with_address(&self, address: &str) -> Result<Self, ImportError> {
+        Ok(Self::new(&self.client.with_address(address)?))
+    }
+
+    pub(super) async fn post_message<A: DeserializeOwned>(
+        &self,
+        path: &str,
+        message: &impl Serialize,
+    ) -> Result<A, ImportError> {
+        self.call_router(Method::POST, path, JSON, encode_lines([message])?).await
+    }
+
+    pub(super) async fn send_lines<A: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        lines: impl IntoIterator<Item: Serialize>,
+    ) -> Result<A, ImportError> {
+        self.call_router(method, path, "application/x-ndjson", encode_lines(lines)?).await
+    }
+
+    pub(super) async fn has_item(&self, item: &str) -> Result<bool, ImportError> {
+        let path = format!("/v1/items/{}", utf8_percent_encode(item, NON_ALPHANUMERIC));
+        match self.call_router(Method::GET, &path, JSON, Bytes::new()).await {
+            Ok(serde::de::IgnoredAny) => Ok(true),
+            Err(ImportError::Client(error)) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn call_router<A: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        media_type: &'static str,
+        body: Bytes,
+    ) -> Result<A, ImportError> {
+        let client =
+            self.client.with_header(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+        let (began, mut pause) = (Instant::now(), RETRY_PAUSE_MIN);
+        loop {
+            let response = client.send(method.clone(), path, body.clone()).await;
+            self.has_answered.fetch_or(response.is_ok(), Ordering::Relaxed);
+            let error = match response.and_then(|raw| parse_response(&raw)) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let asked_pause = self
+                .find_retry_pause(&error)
+                .filter(|_| began.elapsed() < RETRY_TIME_MAX)
+                .ok_or(error)?;
+            tokio::time::sleep(pause.max(asked_pause).min(RETRY_PAUSE_MAX)).await;
+            pause *= 2;
+        }
+    }
+
+    /// Returns the pause that the router asks for, or `None` if a second try can't help.
+    fn find_retry_pause(&self, error: &ClientError) -> Option<Duration> {
+        match error {
+            ClientError::Unreachable { .. } | ClientError::Timeout { .. } => {
+                self.has_answered.load(Ordering::Relaxed).then_some(Duration::ZERO)
+            }
+            ClientError::Failed {
+                status:
+                    StatusCode::TOO_MANY_REQUESTS
+                    | StatusCode::BAD_GATEWAY
+                    | StatusCode::SERVICE_UNAVAILABLE
+                    | StatusCode::GATEWAY_TIMEOUT,
+                failure,
+            } => Some(failure.retry_after.unwrap_or_default()),
+            _ => None,
+        }
+    }
+}

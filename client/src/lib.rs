@@ -1,0 +1,18 @@
+//! The client of a router's HTTP+JSON API, for all commands and tests.
+//!
+//! [`RouterArgs`] are the flags that name a router and a token. Without them a command finds the cluster of
+//! `bailiwick dev` through [`dev`].
+
+mod api;
+mod args;
+pub mod dev;
+mod error;
+pub mod learning;
+mod response;
+pub mod staff_key;
+mod token_source;
+
+pub use api::{ApiClient, encode_lines};
+pub use args::RouterArgs;
+pub use error::ClientError;
+pub use response::{RawResponse, parse_response};

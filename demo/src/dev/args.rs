@@ -1,0 +1,78 @@
+//! The arguments of `bailiwick dev`.
+
+use std::path::PathBuf;
+
+use bailiwick_client::dev::TokenArgs;
+use clap::{Args, Subcommand};
+
+use crate::dev::netns::Netns;
+
+/// Run a whole cluster on this machine, with users and items.
+#[derive(Debug, Clone, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct DevArgs {
+    /// The subcommand. Without one, the cluster runs.
+    #[command(subcommand)]
+    pub command: Option<DevCommand>,
+    /// The options of the cluster.
+    #[command(flatten)]
+    pub run: RunArgs,
+}
+
+/// The subcommands of `bailiwick dev`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum DevCommand {
+    /// Print a token for a user of your choice, alone on the last line.
+    Token(TokenArgs),
+    /// Print a link that opens the console for staff once.
+    Console {
+        /// One of the made-up staff.
+        #[arg(long = "as", value_name = "PERSON", default_value = "ada")]
+        person: bailiwick_client::dev::StaffMember,
+        /// Folder of the cluster's state.
+        #[arg(long, default_value = ".bailiwick")]
+        dir: PathBuf,
+    },
+}
+
+/// The options of a development cluster.
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Folder of the cluster's state.
+    #[arg(long, default_value = ".bailiwick")]
+    pub dir: PathBuf,
+    /// Delete the state of an earlier run, once the data set and the ports are checked.
+    #[arg(long)]
+    pub fresh: bool,
+    /// Run each node and router as its own process.
+    #[arg(long)]
+    pub processes: bool,
+    /// With --processes: do not restart a process that ended by itself.
+    #[arg(long, requires = "processes")]
+    pub no_restart: bool,
+    /// Run a domain's processes in a network namespace, at an address of their own. Needs root.
+    #[arg(long = "place", value_name = "DOMAIN=ADDRESS@FILE", requires = "processes")]
+    pub places: Vec<Netns>,
+    /// Port of the first router. The others follow. 0 takes free ports.
+    #[arg(long, default_value_t = 8080, value_parser = clap::value_parser!(u16).range(..=65533))]
+    pub base_port: u16,
+    /// Data set: posters, movielens, bookcrossing, events:FILE, or none. A new cluster gets movielens in a checkout,
+    /// and posters elsewhere.
+    #[arg(long)]
+    pub data: Option<String>,
+    /// Folder of the data set, as its makers pack it. A checkout has MovieLens latest-small.
+    #[arg(long)]
+    pub path: Option<PathBuf>,
+    /// Load at most this many users, the examples first. Item vectors are trained on all users.
+    #[arg(long, default_value_t = 5000)]
+    pub people: usize,
+    /// Also take the tokens of this OpenID provider. Without `home` and `scope`, a token is a German user's.
+    #[arg(long, value_name = "URL")]
+    pub issuer: Option<String>,
+    /// The audience of that provider's tokens. The default is bailiwick.
+    #[arg(long, requires = "issuer")]
+    pub audience: Option<String>,
+    /// Seconds that a loosening of the law waits, instead of 24 hours. It is set once for a cluster.
+    #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
+    pub policy_wait: Option<u32>,
+}

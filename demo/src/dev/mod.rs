@@ -1,0 +1,143 @@
+//! `bailiwick dev`: runs a whole cluster on this machine, with data, users and tokens.
+//!
+//! There are three domains, each with three nodes and a router. They use real QUIC and mutual TLS on loopback. The
+//! state stays in `.bailiwick/`, so a restart resumes.
+
+mod args;
+mod banner;
+mod configs;
+mod dataset_summary;
+mod error;
+mod load;
+mod netns;
+mod packs;
+mod plan;
+mod ports;
+mod runtime;
+mod shop;
+mod staff;
+mod state_lock;
+mod temp_cluster;
+
+pub use args::{DevArgs, DevCommand, RunArgs};
+pub use error::DevError;
+pub use netns::Netns;
+pub use plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan};
+pub use temp_cluster::TempCluster;
+
+use std::time::{Duration, Instant};
+
+use bailiwick_base::signal;
+use bailiwick_client::dev::{DevTokenMinter, StaffMember, StateLayout};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use self::dataset_summary::DatasetSummary;
+use self::runtime::{RunningCluster, wait};
+use self::shop::Shop;
+use self::state_lock::StateLock;
+
+/// Ctrl-C stops the whole cluster within this time.
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Runs the cluster until a signal arrives, or runs the subcommand.
+///
+/// # Errors
+/// [`DevError`] with the way to fix it.
+pub async fn run(args: DevArgs) -> Result<(), DevError> {
+    match args.command {
+        Some(DevCommand::Token(token)) => {
+            let layout = StateLayout::new(&token.dir);
+            layout.require_cluster()?;
+            print_line(&DevTokenMinter::open(&layout)?.mint_from_args(&token)?);
+            Ok(())
+        }
+        Some(DevCommand::Console { person, dir }) => {
+            print_line(&staff::fetch_console_link(person, &StateLayout::new(&dir)).await?);
+            Ok(())
+        }
+        None => run_cluster(args.run).await,
+    }
+}
+
+#[allow(clippy::print_stdout)] // a command prints its result to standard output
+fn print_line(line: &str) {
+    println!("{line}");
+}
+
+async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
+    let began = Instant::now();
+    let stop = signal::shutdown_token()?;
+    let layout = StateLayout::new(&args.dir);
+    // Every check comes before the first change, so that no mistake costs the earlier state.
+    plan::check_netns(&args.places)?;
+    configs::format_provider_section(&args)?;
+    let data = load::read_dataset(&args, &layout)?;
+    let lock = StateLock::acquire(&layout)?;
+    plan::check_addresses(&args)?;
+    if args.fresh {
+        delete_cluster(&layout, &lock)?;
+    }
+    let plan = plan::prepare_cluster(&layout, &args)?;
+    let shop = Shop::new(&layout, &plan)?;
+    let progress = create_spinner("starting nodes and routers");
+    let running = RunningCluster::start(&plan, &args, &shop).await?;
+    let serving = prepare_and_announce(&args, &layout, &plan, &shop, data, &progress, began);
+    let served = tokio::select! {
+        Err(error) = serving => Err(error),
+        reason = running.wait_fatal_error() => Err(DevError::Ended(reason)),
+        () = stop.cancelled() => Ok(()),
+    };
+    progress.finish_and_clear();
+    print_line("stopping");
+    running.stop(STOP_TIMEOUT).await;
+    served
+}
+
+fn delete_cluster(layout: &StateLayout, lock: &StateLock) -> Result<(), DevError> {
+    let held =
+        DatasetSummary::read(layout).map(|summary| format!(", with {}", summary.list_names()));
+    if lock.remove_cluster(layout)? {
+        eprintln!("deleted the cluster in {}{}", layout.root().display(), held.unwrap_or_default());
+    }
+    Ok(())
+}
+
+async fn prepare_and_announce(
+    args: &RunArgs,
+    layout: &StateLayout,
+    plan: &ClusterPlan,
+    shop: &Shop,
+    data: Option<crate::data::Dataset>,
+    progress: &ProgressBar,
+    began: Instant,
+) -> Result<(), DevError> {
+    let tokens = DevTokenMinter::open(layout)?;
+    wait::wait_until_ready(plan, &tokens, progress).await?;
+    let notice = match data {
+        Some(data) => {
+            load::upload_dataset(layout, plan, &tokens, data, progress, args.people).await?
+        }
+        None => None,
+    };
+    progress.finish_and_clear();
+    shop.open_doors();
+    // Routers in network namespaces have no console.
+    let console = match args.places.is_empty() {
+        true => staff::fetch_console_link(StaffMember::default(), layout).await.ok(),
+        false => None,
+    };
+    banner::print_banner(layout, plan, &tokens, console.as_deref(), began.elapsed())?;
+    if let Some(notice) = notice {
+        print_line(&format!("\n{notice}"));
+    }
+    Ok(())
+}
+
+fn create_spinner(message: &'static str) -> ProgressBar {
+    let bar = ProgressBar::new_spinner().with_message(message);
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} [{elapsed}]") {
+        bar.set_style(style);
+    }
+    bar.enable_steady_tick(Duration::from_millis(100));
+    bar
+}

@@ -1,0 +1,91 @@
+//! The shop window of `bailiwick dev`. It is an ordinary app: it mints its people's tokens and calls the public API.
+//!
+//! The shop stores nothing. The URL names the person and the place, and the form carries what the last page showed.
+
+mod actions;
+mod controls;
+mod covers;
+mod form;
+mod guard;
+mod law;
+mod people;
+mod routes;
+mod visit;
+mod window;
+mod wording;
+
+use std::sync::{Arc, OnceLock};
+
+use bailiwick_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_core::policy::PackSet;
+
+use super::dataset_summary::DatasetSummary;
+use super::{ClusterPlan, DevError, load};
+use people::Shopper;
+
+/// The shop of one cluster.
+pub(super) struct Shop {
+    layout: StateLayout,
+    edges: Vec<ShopEdge>,
+    tokens: DevTokenMinter,
+    packs: PackSet,
+    /// Empty until the data set is loaded.
+    content: OnceLock<ShopContent>,
+}
+
+/// A router. Travelling means asking another one.
+struct ShopEdge {
+    domain: String,
+    location: bailiwick_core::ids::Jurisdiction,
+    client: ApiClient,
+}
+
+struct ShopContent {
+    people: Vec<Shopper>,
+    summary: DatasetSummary,
+}
+
+/// The reason why the shop can't show a list.
+#[derive(Debug, thiserror::Error)]
+enum ShopError {
+    #[error("The cluster is still loading its data. This page opens when it is ready.")]
+    Starting,
+    #[error("The shop has no such {0}. Open its first page, and choose there.")]
+    UnknownChoice(&'static str),
+    #[error("The shop answers only its own page. Open it at 127.0.0.1 or localhost.")]
+    ForeignSite,
+    #[error("The request failed: {0}. Try again, or choose another place.")]
+    Client(#[from] ClientError),
+    #[error(transparent)]
+    Token(#[from] DevError),
+}
+
+impl Shop {
+    pub(super) fn new(layout: &StateLayout, plan: &ClusterPlan) -> Result<Arc<Self>, DevError> {
+        let mut edges = Vec::new();
+        for router in plan.routers() {
+            edges.push(ShopEdge {
+                domain: router.domain.clone(),
+                location: router.jurisdiction()?,
+                client: ApiClient::new(&router.url())?,
+            });
+        }
+        Ok(Arc::new(Self {
+            layout: layout.clone(),
+            edges,
+            tokens: DevTokenMinter::open(layout)?,
+            packs: load::read_packs(layout)?,
+            content: OnceLock::new(),
+        }))
+    }
+
+    /// Lets visitors in, once the cluster holds its data.
+    pub(super) fn open_doors(&self) {
+        let summary = DatasetSummary::read(&self.layout).unwrap_or_default();
+        self.content.get_or_init(|| ShopContent {
+            people: people::name_people(&summary.examples),
+            summary,
+        });
+    }
+}

@@ -1,0 +1,116 @@
+//! One person at one place, with the clients that speak for that person.
+
+use bailiwick_client::ApiClient;
+use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet};
+use bailiwick_proto::v1;
+use http::{HeaderName, HeaderValue};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use super::form::{FormFields, encode_component};
+use super::people::Shopper;
+use super::{Shop, ShopContent, ShopEdge, ShopError};
+
+pub(super) struct ShopVisit<'a> {
+    pub(super) shop: &'a Shop,
+    pub(super) content: &'a ShopContent,
+    pub(super) person: &'a Shopper,
+    pub(super) edge: &'a ShopEdge,
+    pub(super) sends_gpc: bool,
+    pub(super) law: ApplicableLaw,
+    /// The client of the edge where the person is.
+    pub(super) local_client: ApiClient,
+    /// The client of the home edge, which takes events and consent.
+    pub(super) home_client: ApiClient,
+}
+
+impl<'a> ShopVisit<'a> {
+    /// A clicked button wins over the URL. A newly chosen person starts at home.
+    pub(super) fn new(
+        shop: &'a Shop,
+        query: &FormFields,
+        form: &FormFields,
+    ) -> Result<Self, ShopError> {
+        let content = shop.content.get().ok_or(ShopError::Starting)?;
+        let choice =
+            |name| form.get(name).or(query.get(name).filter(|_| form.get("person").is_none()));
+        let person = (content.people.iter())
+            .find(|person| choice("person").is_none_or(|sub| sub == person.subject.as_str()))
+            .ok_or(ShopError::UnknownChoice("person"))?;
+        let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+        let find_edge = |domain: &str| {
+            shop.edges
+                .iter()
+                .find(|edge| edge.domain == domain)
+                .ok_or(ShopError::UnknownChoice("place"))
+        };
+        let home_domain = shop.packs.resolve_law(&person.home, &person.home, today).home.domain;
+        // A home whose pack has expired has no domain. Any edge then answers under the strictest rules.
+        let home_edge = find_edge(home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
+        let edge = choice("place").map_or(Ok(home_edge), find_edge)?;
+        let sends_gpc = choice("gpc") == Some("on");
+        let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
+        let connect = |edge: &ShopEdge| {
+            let (name, value) = (HeaderName::from_static("sec-gpc"), HeaderValue::from(1));
+            let client = edge.client.with_token(&token);
+            client.map(|client| if sends_gpc { client.with_header(name, value) } else { client })
+        };
+        let (local_client, home_client) = (connect(edge)?, connect(home_edge)?);
+        let law = shop.packs.resolve_law(&person.home, &edge.location, today);
+        Ok(Self { shop, content, person, edge, sends_gpc, law, local_client, home_client })
+    }
+
+    /// Fetches the packs behind a decision, if staff have replaced the default ones.
+    pub(super) async fn fetch_changed_law(&self, decision: &v1::Decision) -> Option<ApplicableLaw> {
+        let is_default = |used: &v1::PackRef| {
+            self.law.packs.iter().any(|own| *own.pack == used.pack && own.version == used.version)
+        };
+        if decision.packs.iter().all(is_default) {
+            return None;
+        }
+        let token = self.shop.tokens.mint_operator_token(&self.edge.location).ok()?;
+        let (client, mut files) = (self.edge.client.with_token(&token).ok()?, Vec::new());
+        for v1::PackRef { pack, version, .. } in &decision.packs {
+            let policy: v1::Policy =
+                client.get(&format!("/v1/policies/{pack}?version={version}")).await.ok()?;
+            files.push(PackFile::parse(&policy.source).ok()?);
+        }
+        let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+        Some(PackSet::compile(files).ok()?.resolve_law(
+            &self.person.home,
+            &self.edge.location,
+            today,
+        ))
+    }
+
+    pub(super) fn format_address(&self) -> String {
+        let person = encode_component(self.person.subject.as_str());
+        let gpc = if self.sends_gpc { "&gpc=on" } else { "" };
+        format!("/?person={person}&place={}{gpc}", self.edge.domain)
+    }
+
+    /// Returns the shell commands that ask for the same list.
+    pub(super) fn format_command(&self, limit: u32) -> String {
+        let Shopper { subject, home, age_band, .. } = self.person;
+        let subject = quote_for_shell(subject.as_str());
+        let dir = quote_for_shell(&self.shop.layout.root().to_string_lossy());
+        let gpc = if self.sends_gpc { " -H 'Sec-GPC: 1'" } else { "" };
+        format!(
+            "TOKEN=$(bailiwick dev token \\\n  --dir={dir} --sub={subject} \\\n  --home={home} --age={age_band})\n\
+             curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d '{{\"limit\": {limit}}}'{gpc}",
+            self.local_client.address()
+        )
+    }
+
+    /// Fetches an item. One that can't be fetched or has no title, such as a deleted one, goes by its id.
+    pub(super) async fn fetch_item(&self, id: &str) -> v1::Item {
+        let path = format!("/v1/items/{}", encode_component(id));
+        let item: v1::Item = self.local_client.get(&path).await.unwrap_or_default();
+        let title = if item.title.is_empty() { id.to_owned() } else { item.title };
+        v1::Item { item: id.to_owned(), title, ..item }
+    }
+}
+
+fn quote_for_shell(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}

@@ -1,0 +1,4 @@
+//! The subcommands of `bailiwick bench` that measure in their own process.
+
+pub mod ann;
+pub mod recommendation;

@@ -1,0 +1,5 @@
+//! The laboratory: `bailiwick eval`, and the benchmarks that need no cluster. No node or router runs this code.
+
+pub mod bench;
+pub mod eval;
+pub mod split;

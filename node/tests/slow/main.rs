@@ -1,0 +1,15 @@
+//! Tests of four nodes in one process, on the simulated network and by the real clock.
+#![allow(
+    unreachable_pub,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a test fails by panicking, and prints what it measured"
+)]
+
+mod cluster;
+mod learning;
+mod shipping;
+mod world;

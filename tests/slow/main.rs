@@ -1,0 +1,19 @@
+//! Stories that each need a cluster of their own.
+#![allow(
+    unreachable_pub,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a test fails by panicking, and prints what it measured"
+)]
+
+mod import;
+mod law;
+mod learning;
+mod residency;
+mod shipping;
+mod tls;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");
