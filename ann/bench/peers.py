@@ -1,6 +1,6 @@
 """Other engines, for `bailiwick bench ann --peers ann/bench/peers.py`.
 
-Needs numpy and any of: pip install hnswlib faiss-cpu usearch
+Needs numpy and any of: pip install scann hnswlib faiss-cpu usearch
 (hnswlib compiles for the processor it is installed on.) An engine that is not installed is left out.
 
 Reads one request a line from standard input and writes one reply a line, both as JSON:
@@ -11,10 +11,11 @@ Each search is one batch call on one thread; `cpu_us` is the processor time of t
 ANN_PEERS="hnswlib,faiss HNSW16" in the environment runs only these two engines.
 
 Each engine gets filters in its own form. faiss takes a bitmap. hnswlib takes a function. The function is compiled here
-if `pip install pybind11` and g++ are available, so that no Python runs within a search. usearch takes no filter in
-Python. `faiss Flat` gets a list of the matching rows and compares only these, as a caller with such lists could do.
+if `pip install pybind11` and g++ are available, so that no Python runs within a search. ScaNN and usearch take no
+filter in Python. `faiss Flat` gets a list of the matching rows and compares only these, as a caller with such lists
+could do.
 """
-import json, os, subprocess, sys, sysconfig, tempfile, time
+import json, os, subprocess, sys, sysconfig, tempfile, time, timeit
 
 for name in ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"):
     os.environ.setdefault(name, "1")
@@ -164,7 +165,84 @@ class UsearchI8(Usearch):
     name, dtype = "usearch i8", "i8"
 
 
-PACKAGES = {Hnswlib: "hnswlib", FaissHnsw: "faiss", FaissFastScan: "faiss", FaissFlat: "faiss",
+class Scann:
+    """A tree, asymmetric hashing of two values a block, and exact reordering, as ScaNN's makers recommend.
+
+    A search has two settings: the leaves searched and the candidates reordered. So `ef` only names a recall: the highest
+    of RECALLS up to 1 - 2 / ef. A sweep over the benchmark's own queries finds the fastest pair that reaches it.
+    """
+    name, leaves_factor, soar_lambda, threshold = "ScaNN", 1, None, 0.2
+    RECALLS = (0.8, 0.85, 0.9, 0.925, 0.95, 0.97, 0.98, 0.99, 0.995, 0.998)
+    REORDERED = (15, 20, 25, 30, 40, 50, 65, 80, 100, 140, 200, 300)
+
+    def __init__(self, data):
+        import scann
+        self.data, self.settings = data, None
+        self.leaves = round(self.leaves_factor * len(data.base) ** 0.5)
+        is_dot = data.metric != "l2"
+        builder = scann.scann_ops_pybind.builder(data.base, data.k, "dot_product" if is_dot else "squared_l2")
+        builder.tree(self.leaves, 1, training_sample_size=250_000, min_partition_size=10, quantize_centroids=True,
+                     spherical=data.metric == "cosine", soar_lambda=self.soar_lambda if is_dot else None)
+        builder.score_ah(2, anisotropic_quantization_threshold=self.threshold if is_dot else float("nan"))
+        self.index = builder.reorder(100).set_n_training_threads(BUILD_THREADS).build()
+
+    @property
+    def bytes(self):
+        with tempfile.TemporaryDirectory() as folder:
+            self.index.serialize(folder)
+            return sum(file.stat().st_size for file in os.scandir(folder)) / len(self.data.base)
+
+    def find(self, queries, leaves, reordered):
+        return self.index.search_batched(queries, self.data.k, reordered, leaves)[0]
+
+    def least_seconds(self, pair):
+        return min(timeit.repeat(lambda: self.find(self.data.queries, *pair), timer=time.process_time, number=1, repeat=3))
+
+    def sweep(self):
+        """Returns the fastest pair of settings for each recall that any pair reaches."""
+        truth = self.data.exact_answers()
+        pairs = {recall: {} for recall in self.RECALLS}
+        ladder = sorted({round(self.leaves ** (step / 80)) for step in range(81)})
+        for reordered in self.REORDERED:
+            seen = []
+            for leaves in ladder:
+                found = self.find(self.data.queries, leaves, reordered)
+                seen.append((truth[:, :, None] == found[:, None, :]).any(axis=2).mean())
+                for recall in (recall for recall in self.RECALLS if seen[-1] >= recall):
+                    pairs[recall].setdefault(leaves, reordered)
+                # More leaves no longer help: too few candidates are reordered.
+                if seen[-1] >= self.RECALLS[-1] or len(seen) > 5 and seen[-1] - seen[-6] < 0.0005:
+                    break
+        best = {}
+        for recall, reaching in pairs.items():
+            # Of the pairs with equal candidates, the one with the fewest leaves is the fastest.
+            fewest = {reordered: leaves for leaves, reordered in sorted(reaching.items(), reverse=True)}
+            if fewest:
+                best[recall] = min(((leaves, reordered) for reordered, leaves in fewest.items()), key=self.least_seconds)
+        print(f"{self.name}, {self.leaves} leaves; recall: (searched, reordered) {best}", file=sys.stderr)
+        return best
+
+    def search(self, queries, k, ef, mask):
+        if mask is not None:
+            return None
+        if self.settings is None:
+            self.settings = self.sweep()
+        pair = self.settings.get(max((r for r in self.RECALLS if r <= 1 - 2 / ef + 1e-9), default=self.RECALLS[0]))
+        return pair and (lambda: self.find(queries, *pair))
+
+
+class ScannFine(Scann):
+    """Four times the leaves of the makers' rule of thumb, which is the square root of the rows."""
+    name, leaves_factor = "ScaNN fine", 4
+
+
+class ScannSoar(Scann):
+    """The fine tree, with each vector in two leaves."""
+    name, leaves_factor, soar_lambda = "ScaNN SOAR", 4, 1.5
+
+
+PACKAGES = {Scann: "scann", ScannFine: "scann", ScannSoar: "scann",
+            Hnswlib: "hnswlib", FaissHnsw: "faiss", FaissFastScan: "faiss", FaissFlat: "faiss",
             UsearchF32: "usearch", UsearchI8: "usearch"}
 
 
@@ -176,6 +254,12 @@ class Data:
         masks = [np.fromfile(os.path.join(q["folder"], f"filter{i}.u8"), np.uint8).astype(bool)
                  for i in range(q["cases"])]
         self.masks = [None if m.all() else m for m in masks]
+
+    def exact_answers(self):
+        """The best k rows of each query, without a filter."""
+        offset = (self.base ** 2).sum(axis=1) / 2 if self.metric == "l2" else 0
+        parts = np.array_split(self.queries, max(1, len(self.queries) // 50))
+        return np.vstack([np.argpartition(offset - part @ self.base.T, self.k)[:, :self.k].copy() for part in parts])
 
 
 def installed(package):
@@ -202,7 +286,7 @@ def main():
         elif q["op"] == "build":
             began = time.process_time()
             engine = engines[q["engine"]] = kinds[q["engine"]](data)
-            answer = {"bytes": engine.bytes, "cpu_s": time.process_time() - began}
+            answer = {"cpu_s": time.process_time() - began, "bytes": engine.bytes}
         else:
             call = engines[q["engine"]].search(data.queries[:q["queries"]], data.k, q["ef"], data.masks[q["case"]])
             answer = {"cpu_us": None, "found": []}
