@@ -22,7 +22,7 @@ const END_LEEWAY_S: u64 = 5;
 /// The longest lifetime of a provider's tokens, unless a setting says otherwise. Some give theirs a day.
 const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
 
-/// The section as it is written. `docs/login.md` explains its keys.
+/// The section as it is written. `deploy/config/node.toml` explains its keys.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawTokens {

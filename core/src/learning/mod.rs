@@ -4,7 +4,7 @@
 //! only the sum of these updates. Pooled data would give the same sum.
 //!
 //! The vectors have two parts. A contrastive loss trains the first one. The second is spectral: a linear autoencoder,
-//! found by block power iteration. docs/learning.md describes both.
+//! found by block power iteration. docs/learning-design.md describes both.
 
 mod circle;
 mod item_vectors;

@@ -1,10 +1,12 @@
 //! Small parts that several pages share.
 
-use bailiwick_core::policy::{AlgorithmVariant, LawSentence, LegalStatus, PackFile};
+use bailiwick_core::policy::{
+    AlgorithmVariant, LawSentence, LegalStatus, PackFile, describe_variant,
+};
 use bailiwick_proto::v1;
 use maud::{Markup, Render, html};
 
-use super::text::{describe_variant, format_time, name_place, reveal_controls};
+use super::text::{format_time, name_place, reveal_controls, variant_to_shade};
 
 pub(super) fn render_intro(title: impl Render, lead: impl Render) -> Markup {
     html! { .intro { h1 { (title) } p { (lead) } } }
@@ -19,7 +21,7 @@ pub(super) fn render_state(state: &str) -> Markup {
 }
 
 pub(super) fn render_variant(variant: AlgorithmVariant) -> Markup {
-    let (words, shade) = describe_variant(variant);
+    let (words, shade) = (describe_variant(variant).name, variant_to_shade(variant));
     html! { span.variant data-shade=(shade) title=(variant) { (words) } }
 }
 

@@ -78,17 +78,13 @@ pub(super) fn spell_out_signals(text: &str) -> String {
     Vec::from_iter(runs).join(" ")
 }
 
-/// Returns the words for a variant, and its shade on the map: 0 uses the most data, 3 sends nothing.
-pub(super) fn describe_variant(variant: AlgorithmVariant) -> (&'static str, u8) {
+/// Returns the shade of a variant on the map: 0 uses the most data, 3 sends nothing.
+pub(super) fn variant_to_shade(variant: AlgorithmVariant) -> u8 {
+    use AlgorithmVariant as Variant;
     match variant {
-        AlgorithmVariant::ProfileFull => ("Whole profile", 0),
-        AlgorithmVariant::ProfileStandard => ("Profile", 0),
-        AlgorithmVariant::ExplicitOnly => ("Own choices", 1),
-        AlgorithmVariant::Following => ("Followed sources", 1),
-        AlgorithmVariant::SessionOnly => ("Session only", 2),
-        AlgorithmVariant::Contextual => ("Context only", 2),
-        AlgorithmVariant::PopularK => ("Popular items", 2),
-        AlgorithmVariant::Editorial => ("Editors' choice", 2),
-        AlgorithmVariant::Silent => ("Nothing is sent", 3),
+        Variant::ProfileFull | Variant::ProfileStandard => 0,
+        Variant::ExplicitOnly | Variant::Following => 1,
+        Variant::SessionOnly | Variant::Contextual | Variant::PopularK | Variant::Editorial => 2,
+        Variant::Silent => 3,
     }
 }

@@ -14,7 +14,7 @@ use crate::config::ConfigFault;
 
 const SCOPES: [&str; 4] = ["profile", "policy:read", "policy:write", "policy:approve"];
 
-/// The section as it is written. `docs/console.md` explains its keys.
+/// The section as it is written. `deploy/config/router.toml` explains its keys.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawConsole {

@@ -7,7 +7,7 @@ use crate::learning::{EmbeddingModel, SpectralScale};
 use crate::math::{NORM_MIN, add_scaled, dot, normalize_vector};
 use crate::simd::{SimdKernel, dispatch};
 
-/// Weight of the nearest history item. The whole history counts 1. docs/learning.md gives the reason.
+/// Weight of the nearest history item. The whole history counts 1. docs/learning-design.md gives the reason.
 pub(crate) const NEAREST_WEIGHT: f32 = 0.3;
 /// Number of newest history items that are searched for the nearest.
 const RECENT_ITEMS_MAX: usize = 50;

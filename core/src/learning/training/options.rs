@@ -6,7 +6,7 @@ use crate::learning::{
 };
 
 /// The options of a training. The defaults serve every catalog. They were chosen on held-out training items of four
-/// public data sets. docs/learning.md gives the reasons.
+/// public data sets. docs/learning-design.md gives the reasons.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TrainingOptions {
     /// Number of dimensions of the contrastive part, best a multiple of 16. The spectral part has up to four times as

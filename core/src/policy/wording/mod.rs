@@ -2,6 +2,8 @@
 
 mod sentences;
 mod steps;
+mod variants;
 
 pub use sentences::LawSentence;
 pub use steps::{DecisionStep, explain_decision};
+pub use variants::{VariantWords, describe_variant};

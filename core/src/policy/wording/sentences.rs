@@ -1,9 +1,10 @@
 //! Each entry of a pack as a sentence.
 
+use super::variants::describe_variant;
 use crate::policy::{
-    AgeAssurance, AgeBound, AlgorithmVariant, DomainSet, LegalSource, LegalStatus, LimitKind,
-    LimitValues, ListPurpose, PackFile, PackRef, PackTransfer, ProcessingBasis, ResolvedRule,
-    RuleConditions, RuleTerms, Service, SignalCap,
+    AgeAssurance, AgeBound, DomainSet, LegalSource, LegalStatus, LimitKind, LimitValues,
+    ListPurpose, PackFile, PackRef, PackTransfer, ProcessingBasis, ResolvedRule, RuleConditions,
+    RuleTerms, Service, SignalCap,
 };
 
 /// A rule, a limit, a transfer or an age of consent, in English.
@@ -174,21 +175,7 @@ pub(super) fn describe_cap(cap: SignalCap) -> &'static str {
     let SignalCap::Variant(variant) = cap else {
         return "a list may use all data, from other services too";
     };
-    match variant {
-        AlgorithmVariant::ProfileFull => {
-            "a list may use the whole profile, sensitive attributes too"
-        }
-        AlgorithmVariant::ProfileStandard => {
-            "a list may use the profile, but no sensitive attributes"
-        }
-        AlgorithmVariant::ExplicitOnly => "a list may use only the person's own choices",
-        AlgorithmVariant::Following => "a list may use only the followed sources",
-        AlgorithmVariant::SessionOnly => "a list may use only the session",
-        AlgorithmVariant::Contextual => "a list may use only the request",
-        AlgorithmVariant::PopularK => "a list may use only popularity",
-        AlgorithmVariant::Editorial => "a list shows only the editors' choice",
-        AlgorithmVariant::Silent => "nothing is sent",
-    }
+    describe_variant(variant).in_rule
 }
 
 fn describe_limits(values: &LimitValues) -> String {

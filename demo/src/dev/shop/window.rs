@@ -1,5 +1,6 @@
 //! Asks the cluster for a list, and compares it with the one that the visitor saw before.
 
+use bailiwick_core::policy::describe_variant;
 use bailiwick_pages::shop::{ItemCard, LawStep, ShopView};
 use bailiwick_proto::v1;
 use futures::future::join_all;
@@ -64,7 +65,11 @@ pub(super) async fn build_view(
             visit.person.name,
             wording::name_place(&visit.edge.location)
         ),
-        summary: decision.variant.parse().map(wording::describe_variant).unwrap_or_default().into(),
+        summary: decision
+            .variant
+            .parse()
+            .map_or("", |variant| describe_variant(variant).for_user)
+            .into(),
         notice: describe_change(&click.sentence, &items, &steps),
         liked: fetch_cards(visit, list_newest_likes(stored.events), LIKED_MAX).await,
         blocked: fetch_cards(visit, stored.blocked, BLOCKED_MAX).await,

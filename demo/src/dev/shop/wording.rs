@@ -1,7 +1,7 @@
 //! Plain words for the codes in a decision.
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::policy::{AlgorithmVariant, ReasonCode, Signal};
+use bailiwick_core::policy::{ReasonCode, Signal};
 
 /// The step of the law that a reason code belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,19 +47,6 @@ pub(super) fn name_signal(signal: Signal) -> &'static str {
         Signal::Behavior => "your behaviour",
         Signal::ThirdParty => "other sites",
         Signal::Sensitive => "sensitive traits",
-    }
-}
-
-pub(super) fn describe_variant(variant: AlgorithmVariant) -> &'static str {
-    use AlgorithmVariant as Variant;
-    match variant {
-        Variant::ProfileFull | Variant::ProfileStandard => "Ranked by what you liked and did.",
-        Variant::ExplicitOnly => "Ranked by your own choices, not by your behaviour.",
-        Variant::Following => "The newest from the creators you follow.",
-        Variant::SessionOnly => "Ranked by this visit alone.",
-        Variant::Contextual | Variant::PopularK => "Ranked without your profile.",
-        Variant::Editorial => "The editors' choice, the same for everybody.",
-        Variant::Silent => "The law allows no list now.",
     }
 }
 

@@ -1,6 +1,8 @@
 //! The suspensions, and the form that makes one.
 
-use bailiwick_core::policy::{AlgorithmVariant, ClosedEnum as _, SuspensionTarget};
+use bailiwick_core::policy::{
+    AlgorithmVariant, ClosedEnum as _, SuspensionTarget, describe_variant,
+};
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
@@ -8,7 +10,7 @@ use crate::console::parts::{
     SigningForm, render_grounds, render_intro, render_panel, render_place_options, render_state,
     render_step,
 };
-use crate::console::text::{describe_variant, format_wait, name_suspension, shorten_id};
+use crate::console::text::{format_wait, name_suspension, shorten_id};
 use crate::console::{PageQuery, StaffView};
 
 /// Renders the suspensions of all domains.
@@ -35,7 +37,7 @@ pub fn render_suspensions(view: &StaffView, query: &PageQuery) -> String {
                 label { "What" select name="target" {
                     option value="profiling" { "All profiling" }
                     @for variant in variants {
-                        option value=(variant) { (describe_variant(*variant).0) " (" (variant) ")" }
+                        option value=(variant) { (describe_variant(*variant).name) " (" (variant) ")" }
                     }
                 } }
                 label { "Where" select name="place" {

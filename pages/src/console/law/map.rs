@@ -2,11 +2,11 @@
 
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, Consent, HomeStatus, ListPurpose, PackFile,
-    PersonalizationToggle, RequestFacts, Service, decide_with,
+    PersonalizationToggle, RequestFacts, Service, decide_with, describe_variant,
 };
 use maud::{Markup, html};
 
-use crate::console::text::{describe_variant, name_place};
+use crate::console::text::{name_place, variant_to_shade};
 use crate::console::{LawView, PageQuery};
 
 /// The grid: `.` is sea, `+` is land, any other word is a pack. Packs without a cell get rows below it.
@@ -103,7 +103,7 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
 }
 
 fn render_tile(file: &PackFile, variant: AlgorithmVariant, pack_path: &str) -> Markup {
-    let (words, shade) = describe_variant(variant);
+    let (words, shade) = (describe_variant(variant).name, variant_to_shade(variant));
     html! {
         a href={ (pack_path) (file.pack()) } data-shade=(shade) {
             title { (name_place(file)) ": " (words) }

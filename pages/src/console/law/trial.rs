@@ -3,13 +3,13 @@
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, CaseColumns, ClosedEnum, Consent, DecisionInput, DecisionStep,
     ListPurpose, LocalHour, PersonalizationToggle, SensitiveConsent, Service, Signal, decide_with,
-    explain_decision,
+    describe_variant, explain_decision,
 };
 use maud::{Markup, html};
 
 use super::places::{PACK_PATH, render_alerts};
 use crate::console::parts::{render_intro, render_panel, render_place_options, render_sentence};
-use crate::console::text::{describe_variant, name_signal, spell_out_signals};
+use crate::console::text::{name_signal, spell_out_signals};
 use crate::console::{LawView, PageQuery, StaffView};
 
 /// A step with more rules than this begins folded.
@@ -121,7 +121,7 @@ fn render_answer(law: &LawView, input: &DecisionInput) -> Markup {
     html! {
         section.panel.verdict {
             p.label { "What the list may use" }
-            h2 { (describe_variant(decision.variant).0) " " code.muted #variant { (decision.variant) } }
+            h2 { (describe_variant(decision.variant).name) " " code.muted #variant { (decision.variant) } }
             ul.signals { @for signal in Signal::ALL {
                 @let is_barred = !decision.granted_signals.contains(*signal);
                 li.barred[is_barred] { @if is_barred { span.spoken { "not " } } (name_signal(*signal)) }
