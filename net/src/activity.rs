@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::metrics::NetMetrics;
+use crate::metrics::{ConnectionGauge, NetMetrics};
 
 /// The activity of one peer. The peer's links and incoming streams share it.
 #[derive(Debug)]
 pub(crate) struct PeerActivity {
     pub(crate) metrics: Arc<NetMetrics>,
     /// The number of open connections that the peer has dialed.
-    pub(crate) incoming_connections: AtomicU64,
+    pub(crate) incoming_connections: ConnectionGauge,
     /// Is notified of each new one.
     pub(crate) has_dialed: Notify,
     epoch: Instant,
@@ -26,7 +26,7 @@ impl PeerActivity {
     pub(crate) fn new(metrics: Arc<NetMetrics>) -> Self {
         Self {
             metrics,
-            incoming_connections: AtomicU64::new(0),
+            incoming_connections: ConnectionGauge::default(),
             has_dialed: Notify::new(),
             epoch: Instant::now(),
             last_heard_ms: AtomicU64::new(0),

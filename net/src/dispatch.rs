@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::handler::{RpcHandler, RpcReply};
-use crate::metrics::{CallDirection, add_to_counter};
+use crate::metrics::CallDirection;
 use crate::rpc::RpcTarget;
 use crate::stream::{AnySender, FrameReceiver, PeerContext};
 use crate::transport::{
@@ -93,7 +93,7 @@ impl StreamDispatcher {
             return Err(Failure::new(ErrorKind::Unavailable, "this node is stopping"));
         }
         context.peer.check_group_placement(&header.target).map_err(|refusal| {
-            add_to_counter(&context.activity.metrics.placements_refused, 1);
+            context.activity.metrics.placements_refused.inc();
             tracing::warn!(%refusal, "a peer asked for a group that it may not join");
             Failure::new(ErrorKind::Refused, refusal.to_string())
         })
@@ -130,7 +130,7 @@ impl StreamDispatcher {
         let outcome = match &permit {
             Some(_) => self.run_handler(header, source, context).await,
             None => {
-                add_to_counter(&context.activity.metrics.calls_shed, 1);
+                context.activity.metrics.calls_shed.inc();
                 let shed = Failure::new(ErrorKind::Overloaded, "too many calls at once");
                 Err(shed.with_retry_after(SHED_RETRY_DELAY))
             }

@@ -4,7 +4,6 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -17,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::CallError;
 use crate::identity::ExpectedPeer;
-use crate::metrics::{CallDirection, add_to_counter};
+use crate::metrics::CallDirection;
 use crate::peer::{Domestic, Foreign, VerifiedPeer};
 use crate::resolve::dial_any;
 use crate::rpc::RpcTarget;
@@ -120,7 +119,7 @@ impl AnyLink {
         dialer: PeerDialer,
     ) -> Self {
         let domestic = context.peer.is_domestic();
-        add_to_counter(&context.activity.metrics.connections_out, 1);
+        context.activity.metrics.connections(CallDirection::Out).inc();
         let core = LinkCore { context, main, bulk: Mutex::new(None), dialer };
         if domestic {
             Self::Domestic(PeerLink { core, side: PhantomData })
@@ -257,14 +256,14 @@ impl PeerLink<Domestic> {
 
 impl Drop for LinkCore {
     fn drop(&mut self) {
-        self.context.activity.metrics.connections_out.fetch_sub(1, Ordering::Relaxed);
+        self.context.activity.metrics.connections(CallDirection::Out).dec();
     }
 }
 
 impl LinkCore {
     fn check_group_placement(&self, target: &RpcTarget) -> Result<(), CallError> {
         self.context.peer.check_group_placement(target).map_err(|refusal| {
-            add_to_counter(&self.context.activity.metrics.placements_refused, 1);
+            self.context.activity.metrics.placements_refused.inc();
             refusal.into()
         })
     }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
@@ -25,7 +24,7 @@ use crate::handler::RpcHandler;
 use crate::identity::{ExpectedPeer, ProcessIdentity};
 use crate::link::{AnyLink, PeerDialer};
 use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
-use crate::metrics::{GaugeGuard, NetMetrics, add_to_counter};
+use crate::metrics::{CallDirection, ConnectionGauge, GaugeGuard, NetMetrics};
 use crate::peer::VerifiedPeer;
 use crate::peer_directory::{PeerDirectory, PeerEntry};
 use crate::stream::PeerContext;
@@ -101,7 +100,7 @@ struct MeshInner {
     rng: Mutex<SplitMix64>,
     call_permits: Arc<Semaphore>,
     draining: CancellationToken,
-    incoming_connections: AtomicU64,
+    incoming_connections: ConnectionGauge,
     failure_log: LogThrottle,
 }
 
@@ -128,7 +127,7 @@ impl Mesh {
             rng: Mutex::new(SplitMix64::new(config.seed)),
             call_permits: Arc::new(Semaphore::new(config.calls_max)),
             draining: CancellationToken::new(),
-            incoming_connections: AtomicU64::new(0),
+            incoming_connections: ConnectionGauge::default(),
             failure_log: LogThrottle::new(HANDSHAKE_LOG_INTERVAL),
             config,
         }))
@@ -177,10 +176,11 @@ impl Mesh {
         name: &NodeName,
         addr: HostAddress,
     ) -> Result<NodeId, Disconnect> {
-        add_to_counter(&self.0.metrics.dials, 1);
+        self.0.metrics.dials.inc();
         let dialed = self.0.new_dialer(addr).dial(ExpectedPeer::Node(name.clone())).await;
-        let connection =
-            dialed.inspect_err(|_| add_to_counter(&self.0.metrics.dial_failures, 1))?;
+        let connection = dialed.inspect_err(|_| {
+            self.0.metrics.dial_failures.inc();
+        })?;
         connection.close();
         Ok(connection.peer_identity().node_id())
     }
@@ -190,9 +190,9 @@ impl Mesh {
     /// Keep-alive packets run on it, so a silent peer counts as gone after the transport's idle timeout.
     #[must_use]
     pub fn is_connected(&self, peer: &NodeId) -> bool {
-        self.lock_slots().get(peer).is_some_and(|slot| {
-            slot.has_link() || slot.activity.incoming_connections.load(Ordering::Relaxed) > 0
-        })
+        self.lock_slots()
+            .get(peer)
+            .is_some_and(|slot| slot.has_link() || slot.activity.incoming_connections.get() > 0)
     }
 
     /// Returns whether this process can call the peer without a dial.
@@ -362,7 +362,7 @@ impl MeshInner {
         entry: &PeerEntry,
         activity: Arc<PeerActivity>,
     ) -> DialResult {
-        add_to_counter(&self.metrics.dials, 1);
+        self.metrics.dials.inc();
         let dialer = self.new_dialer(entry.addr.clone());
         let dial = || dialer.dial(entry.expected_peer.clone());
         // A peer that dials this process is back, perhaps at another address. A stalled dial then starts again.
@@ -399,7 +399,7 @@ impl MeshInner {
                 slot.state = LinkState::Connected(link.clone());
             }
             Err(why) => {
-                add_to_counter(&self.metrics.dial_failures, 1);
+                self.metrics.dial_failures.inc();
                 slot.failures = slot.failures.saturating_add(1);
                 let mut rng = self.rng.lock();
                 let delay = self.config.backoff.delay_after(slot.failures, &mut rng);
@@ -416,10 +416,9 @@ impl MeshInner {
     async fn accept_connections(self: Arc<Self>, dispatcher: Arc<StreamDispatcher>) {
         let handshakes = Arc::new(Semaphore::new(self.config.handshakes_max));
         while let Some(incoming) = self.transport.accept().await {
-            let full = self.incoming_connections.load(Ordering::Relaxed)
-                >= self.config.connections_max as u64;
+            let full = self.incoming_connections.get() >= self.config.connections_max as u64;
             let Some(permit) = handshakes.clone().try_acquire_owned().ok().filter(|_| !full) else {
-                add_to_counter(&self.metrics.handshakes_shed, 1);
+                self.metrics.handshakes_shed.inc();
                 incoming.refuse();
                 continue;
             };
@@ -430,7 +429,7 @@ impl MeshInner {
                 match accepted {
                     Ok(connection) => this.run_link(connection, dispatcher).await,
                     Err(disconnect) => {
-                        add_to_counter(&this.metrics.handshake_failures, 1);
+                        this.metrics.handshake_failures.inc();
                         if let Some(failures) = this.failure_log.count_event() {
                             tracing::warn!(%disconnect, failures, "a handshake failed");
                         }
@@ -455,7 +454,7 @@ impl MeshInner {
         dispatcher: Arc<StreamDispatcher>,
     ) {
         let _counted = GaugeGuard::increment(&self.incoming_connections);
-        let _shown = GaugeGuard::increment(&self.metrics.connections_in);
+        let _shown = GaugeGuard::increment(&self.metrics.connections(CallDirection::In));
         let activity = self.register_incoming_peer(&connection.peer_identity().node_id());
         let _open = GaugeGuard::increment(&activity.incoming_connections);
         let context = self.new_peer_context(connection.peer_identity().clone(), activity.clone());

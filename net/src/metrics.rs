@@ -1,195 +1,141 @@
-//! The metrics of the mesh: plain atomics that the node renders. No label contains personal data.
+//! The metrics of the mesh. No label contains personal data.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use bailiwick_core::error_kind::ErrorKind;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
 
 use crate::rpc::RpcMethod;
 
-const METHOD_COUNT: usize = RpcMethod::NAMES.len();
-/// The number of outcomes: `ok` and the nine error kinds.
-const OUTCOME_COUNT: usize = 1 + ErrorKind::ALL.len();
+/// The number of open connections.
+pub(crate) type ConnectionGauge = Gauge<u64, AtomicU64>;
 
-/// The type of a metric.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SampleType {
-    /// A number that only grows.
-    Counter,
-    /// A number that goes up and down.
-    Gauge,
-}
+/// The names and values of a metric's labels, each from a fixed list.
+type Labels<const N: usize> = [(&'static str, &'static str); N];
 
-/// One value of a metric, ready to be rendered.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MetricSample {
-    /// The metric's name, without a prefix. Names of counters end in `_total`.
-    pub name: &'static str,
-    /// The type of the metric.
-    pub sample_type: SampleType,
-    /// The names and values of the labels, each from a fixed list.
-    pub labels: Vec<(&'static str, &'static str)>,
-    /// The value.
-    pub value: u64,
-}
-
-/// The direction of a call.
+/// The direction of a call or connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CallDirection {
-    /// This process made the call.
+    /// This process began it.
     Out,
-    /// The peer made the call.
+    /// The peer began it.
     In,
 }
 
-/// The number of calls, by method and outcome.
-type CallCounters = [[AtomicU64; OUTCOME_COUNT]; METHOD_COUNT];
-
-/// All metrics of the mesh.
-#[derive(Debug, Default)]
-pub struct NetMetrics {
-    pub(crate) dials: AtomicU64,
-    pub(crate) dial_failures: AtomicU64,
-    pub(crate) handshake_failures: AtomicU64,
-    pub(crate) handshakes_shed: AtomicU64,
-    pub(crate) connections_out: AtomicU64,
-    pub(crate) connections_in: AtomicU64,
-    pub(crate) bytes_out: AtomicU64,
-    pub(crate) bytes_in: AtomicU64,
-    pub(crate) frames_out: AtomicU64,
-    pub(crate) frames_in: AtomicU64,
-    pub(crate) placements_refused: AtomicU64,
-    pub(crate) pinned_sends_refused: AtomicU64,
-    pub(crate) calls_shed: AtomicU64,
-    calls_out: CallCounters,
-    calls_in: CallCounters,
-}
-
-pub(crate) fn add_to_counter(counter: &AtomicU64, n: usize) {
-    counter.fetch_add(n as u64, Ordering::Relaxed);
-}
-
-fn outcome_name(at: usize) -> &'static str {
-    match at.checked_sub(1) {
-        None => "ok",
-        Some(kind) => ErrorKind::ALL.get(kind).map_or("broken", |kind| kind.as_str()),
-    }
-}
-
-fn outcome_ordinal(outcome: Option<ErrorKind>) -> usize {
-    match outcome {
-        None => 0,
-        Some(kind) => {
-            1 + ErrorKind::ALL.iter().position(|k| *k == kind).unwrap_or(ErrorKind::ALL.len() - 1)
+impl CallDirection {
+    fn to_label(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Out => ("direction", "out"),
+            Self::In => ("direction", "in"),
         }
     }
 }
 
-/// Adds one to a gauge for as long as the guard lives.
-pub(crate) struct GaugeGuard<'a>(&'a AtomicU64);
+/// All metrics of the mesh.
+#[derive(Debug, Default)]
+pub struct NetMetrics {
+    pub(crate) dials: Counter,
+    pub(crate) dial_failures: Counter,
+    pub(crate) handshake_failures: Counter,
+    pub(crate) handshakes_shed: Counter,
+    pub(crate) bytes_out: Counter,
+    pub(crate) bytes_in: Counter,
+    pub(crate) frames_out: Counter,
+    pub(crate) frames_in: Counter,
+    pub(crate) placements_refused: Counter,
+    pub(crate) pinned_sends_refused: Counter,
+    pub(crate) calls_shed: Counter,
+    connections: Family<Labels<1>, ConnectionGauge>,
+    calls: Family<Labels<3>, Counter>,
+}
 
-impl<'a> GaugeGuard<'a> {
-    pub(crate) fn increment(gauge: &'a AtomicU64) -> Self {
-        gauge.fetch_add(1, Ordering::Relaxed);
-        Self(gauge)
+/// Adds one to a gauge for as long as the guard lives.
+pub(crate) struct GaugeGuard(ConnectionGauge);
+
+impl GaugeGuard {
+    pub(crate) fn increment(gauge: &ConnectionGauge) -> Self {
+        gauge.inc();
+        Self(gauge.clone())
     }
 }
 
-impl Drop for GaugeGuard<'_> {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.dec();
     }
 }
 
 impl NetMetrics {
+    /// Adds the metrics to a registry, under the prefix `net`. The encoder appends `_total` to a counter's name.
+    pub fn register(&self, registry: &mut Registry) {
+        let registry = registry.sub_registry_with_prefix("net");
+        for (name, counter, help) in [
+            ("dials", &self.dials, "Connections that this node tried to open"),
+            ("dial_failures", &self.dial_failures, "Dials that failed"),
+            ("handshake_failures", &self.handshake_failures, "Handshakes of peers that failed"),
+            ("handshakes_shed", &self.handshakes_shed, "Handshakes refused for lack of room"),
+            ("sent_bytes", &self.bytes_out, "Bytes sent to peers"),
+            ("received_bytes", &self.bytes_in, "Bytes received from peers"),
+            ("sent_frames", &self.frames_out, "Frames sent to peers"),
+            ("received_frames", &self.frames_in, "Frames received from peers"),
+            (
+                "placements_refused",
+                &self.placements_refused,
+                "Calls refused by their group's placement",
+            ),
+            ("pins_refused", &self.pinned_sends_refused, "Pinned values kept from other domains"),
+            ("shed", &self.calls_shed, "Calls refused for lack of room"),
+        ] {
+            registry.register(name, help, counter.clone());
+        }
+        // Both directions are shown from the start. A count of calls appears with its first call.
+        for direction in [CallDirection::Out, CallDirection::In] {
+            self.connections(direction);
+        }
+        registry.register("connections", "Open connections to peers", self.connections.clone());
+        registry.register("calls", "Calls, by method and outcome", self.calls.clone());
+    }
+
+    pub(crate) fn connections(&self, direction: CallDirection) -> ConnectionGauge {
+        self.connections.get_or_create_owned(&[direction.to_label()])
+    }
+
     pub(crate) fn record_call(
         &self,
         direction: CallDirection,
         method: RpcMethod,
         outcome: Option<ErrorKind>,
     ) {
-        let counters = match direction {
-            CallDirection::Out => &self.calls_out,
-            CallDirection::In => &self.calls_in,
-        };
-        let cell = counters.get(method.ordinal()).and_then(|row| row.get(outcome_ordinal(outcome)));
-        if let Some(cell) = cell {
-            add_to_counter(cell, 1);
-        }
+        let outcome = outcome.map_or("ok", |kind| kind.as_str());
+        let labels = [direction.to_label(), ("lane", method.as_str()), ("outcome", outcome)];
+        self.calls.get_or_create(&labels).inc();
     }
 
     pub(crate) fn count_sent_frame(&self, bytes: usize) {
-        add_to_counter(&self.frames_out, 1);
-        add_to_counter(&self.bytes_out, bytes);
+        self.frames_out.inc();
+        self.bytes_out.inc_by(bytes as u64);
     }
 
     pub(crate) fn count_received_frame(&self, bytes: usize) {
-        add_to_counter(&self.frames_in, 1);
-        add_to_counter(&self.bytes_in, bytes);
+        self.frames_in.inc();
+        self.bytes_in.inc_by(bytes as u64);
     }
 
     /// Returns how many calls and streams were refused since the start because of their group's placement. Both sides
     /// count.
     #[must_use]
     pub fn placements_refused(&self) -> u64 {
-        self.placements_refused.load(Ordering::Relaxed)
+        self.placements_refused.get()
     }
 
     /// Returns how many pinned values were not sent to peers since the start, because their home is another domain.
     #[must_use]
     pub fn pinned_sends_refused(&self) -> u64 {
-        self.pinned_sends_refused.load(Ordering::Relaxed)
+        self.pinned_sends_refused.get()
     }
-
-    /// Returns the present value of every metric. It leaves out counts of calls that are still zero.
-    #[must_use]
-    pub fn snapshot(&self) -> Vec<MetricSample> {
-        let counters = [
-            ("net_dials_total", &self.dials),
-            ("net_dial_failures_total", &self.dial_failures),
-            ("net_handshake_failures_total", &self.handshake_failures),
-            ("net_handshakes_shed_total", &self.handshakes_shed),
-            ("net_sent_bytes_total", &self.bytes_out),
-            ("net_received_bytes_total", &self.bytes_in),
-            ("net_sent_frames_total", &self.frames_out),
-            ("net_received_frames_total", &self.frames_in),
-            ("net_placements_refused_total", &self.placements_refused),
-            ("net_pins_refused_total", &self.pinned_sends_refused),
-            ("net_shed_total", &self.calls_shed),
-        ];
-        let plain = counters
-            .into_iter()
-            .map(|(name, cell)| load_sample(name, SampleType::Counter, Vec::new(), cell));
-        let open = [("out", &self.connections_out), ("in", &self.connections_in)];
-        let gauges = open.into_iter().map(|(direction, cell)| {
-            load_sample("net_connections", SampleType::Gauge, vec![("direction", direction)], cell)
-        });
-        let mut samples: Vec<MetricSample> = plain.chain(gauges).collect();
-        samples.extend(call_samples("out", &self.calls_out));
-        samples.extend(call_samples("in", &self.calls_in));
-        samples
-    }
-}
-
-fn load_sample(
-    name: &'static str,
-    sample_type: SampleType,
-    labels: Vec<(&'static str, &'static str)>,
-    cell: &AtomicU64,
-) -> MetricSample {
-    MetricSample { name, sample_type, labels, value: cell.load(Ordering::Relaxed) }
-}
-
-fn call_samples(direction: &'static str, counters: &CallCounters) -> Vec<MetricSample> {
-    let mut samples = Vec::new();
-    for (method, row) in RpcMethod::NAMES.into_iter().zip(counters) {
-        for (at, cell) in row.iter().enumerate() {
-            let labels =
-                vec![("direction", direction), ("lane", method), ("outcome", outcome_name(at))];
-            samples.push(load_sample("net_calls_total", SampleType::Counter, labels, cell));
-        }
-    }
-    samples.retain(|sample| sample.value > 0);
-    samples
 }
 
 /// Returns the resident memory of this process. Only Linux tells it.
@@ -208,18 +154,25 @@ mod tests {
     fn a_call_is_found_again_under_its_lane_and_outcome() {
         let metrics = NetMetrics::default();
         metrics.record_call(CallDirection::Out, RpcMethod::Vote, None);
-        metrics.record_call(CallDirection::In, RpcMethod::Custom(9), Some(ErrorKind::Refused));
-        let calls: Vec<_> =
-            metrics.snapshot().into_iter().filter(|s| s.name == "net_calls_total").collect();
-        let labels: Vec<Vec<&str>> =
-            calls.iter().map(|s| s.labels.iter().map(|l| l.1).collect()).collect();
-        assert_eq!(labels, [["out", "vote", "ok"], ["in", "custom", "refused"]]);
+        metrics.record_call(CallDirection::In, RpcMethod::Unknown(255), Some(ErrorKind::Refused));
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        metrics.register(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        let mut calls = Vec::from_iter(text.lines().filter(|line| line.starts_with("net_calls")));
+        calls.sort_unstable();
+        assert_eq!(
+            calls,
+            [
+                r#"net_calls_total{direction="in",lane="custom",outcome="refused"} 1"#,
+                r#"net_calls_total{direction="out",lane="vote",outcome="ok"} 1"#,
+            ]
+        );
     }
 
     #[test]
     fn a_gauge_comes_down_again() {
         let metrics = NetMetrics::default();
-        drop(GaugeGuard::increment(&metrics.connections_in));
-        assert_eq!(metrics.connections_in.load(Ordering::Relaxed), 0);
+        drop(GaugeGuard::increment(&metrics.connections(CallDirection::In)));
+        assert_eq!(metrics.connections(CallDirection::In).get(), 0);
     }
 }

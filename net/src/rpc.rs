@@ -1,95 +1,126 @@
-//! The target of a call or stream: its method, and the group that it belongs to.
+//! The table of all calls and streams between nodes, and their target: a method and the group that it belongs to.
+//!
+//! A new call gets a row here, and an arm in `node/src/service/peer_calls.rs`.
 
 use std::fmt;
 
 use bailiwick_core::ids::GroupId;
 
-/// The method of a call or stream.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum RpcMethod {
+/// The numbers from here on belong to the services of a node. Raft and the hello have lower ones.
+const SERVICE_CODE_MIN: u32 = 256;
+
+/// Declares each method with its number on the wire and its name in metrics.
+macro_rules! rpc_methods {
+    ($($(#[$doc:meta])+ $method:ident = $code:literal, $name:literal;)+) => {
+        /// The method of a call or stream.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum RpcMethod {
+            $($(#[$doc])+ $method,)+
+            /// A service's method that only a newer release knows. It holds its [`Self::service_number`].
+            Unknown(u8),
+        }
+
+        impl RpcMethod {
+            /// Returns the method's number on the wire.
+            pub(crate) fn code(self) -> u32 {
+                match self {
+                    $(Self::$method => $code,)+
+                    Self::Unknown(number) => SERVICE_CODE_MIN + u32::from(number),
+                }
+            }
+
+            /// Returns the method of a number on the wire, or `None` if the number can't be a method's.
+            pub(crate) fn from_code(code: u32) -> Option<Self> {
+                match code {
+                    $($code => Some(Self::$method),)+
+                    _ => code_to_service_number(code).map(Self::Unknown),
+                }
+            }
+
+            /// Returns the method's name in metrics.
+            #[must_use]
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$method => $name,)+
+                    Self::Unknown(_) => "custom",
+                }
+            }
+        }
+    };
+}
+
+// A number is never reused for another method.
+rpc_methods! {
     /// Appends entries to a Raft log.
-    Append,
+    Append = 1, "append";
     /// Asks for a Raft vote.
-    Vote,
+    Vote = 2, "vote";
     /// Asks whether a Raft vote would succeed, without an election.
-    PreVote,
+    PreVote = 3, "pre_vote";
     /// Sends a Raft snapshot.
-    Snapshot,
+    Snapshot = 4, "snapshot";
     /// Hands Raft leadership over.
-    Transfer,
+    Transfer = 5, "transfer";
     /// Sends a command to a group's leader.
-    Propose,
+    Propose = 6, "propose";
     /// Asks for the log index that a linearizable read must wait for.
-    ReadIndex,
+    ReadIndex = 7, "read_index";
     /// Introduces a node: its addresses, its Raft id and its groups.
-    Hello,
-    /// Another method, numbered by the caller.
-    Custom(u8),
+    Hello = 8, "hello";
+
+    /// Fetches a consent receipt from the user's home.
+    ConsentReceipt = 257, "consent_receipt";
+    /// Reports a visitor's slice to the user's home.
+    SliceNotice = 258, "slice_notice";
+    /// Fetches the status of a node's groups.
+    NodeStatus = 259, "node_status";
+    /// Opens a stream for a session of a training run.
+    LearningSession = 260, "learning_session";
+    /// Fetches a participant's public key.
+    LearningKey = 261, "learning_key";
+    /// Fetches a model file.
+    ModelFile = 262, "model_file";
+    /// Fetches the hash of the served model.
+    ServedModel = 263, "served_model";
+    /// Offers a finished model, so that peers fetch it before it is served.
+    ModelOffer = 264, "model_offer";
+    /// Fetches a generation of the item index.
+    IndexFile = 265, "index_file";
+    /// Fetches a checkpoint of a training run.
+    CheckpointFile = 266, "checkpoint_file";
+    /// Offers a checkpoint to nodes that may coordinate next.
+    CheckpointOffer = 267, "checkpoint_offer";
+    /// Fetches the progress of an erasure from a member of the group.
+    ErasureStatus = 268, "erasure_status";
+    /// Erases a visitor's slice.
+    SliceErasure = 269, "slice_erasure";
+    /// Fetches the end of a node's ledger.
+    LedgerHead = 270, "ledger_head";
+    /// Replays a node's decision log with a draft.
+    DecisionReplay = 271, "decision_replay";
+    /// Searches a node's decision log for one user.
+    DecisionSearch = 272, "decision_search";
+    /// Fetches a user's instructions from a former home.
+    UserHandover = 273, "user_handover";
+    /// Fetches a page of a user's history from a former home.
+    UserHistory = 274, "user_history";
+    /// Erases a user at a former home.
+    FormerErasure = 275, "former_erasure";
+    /// Brings a visitor's instructions home.
+    VisitorInstructions = 276, "visitor_instructions";
+    /// Fetches a model's card.
+    ModelCard = 277, "model_card";
+}
+
+fn code_to_service_number(code: u32) -> Option<u8> {
+    u8::try_from(code.checked_sub(SERVICE_CODE_MIN)?).ok()
 }
 
 impl RpcMethod {
-    /// The names of all methods. The custom methods share one name.
-    pub const NAMES: [&'static str; 9] = [
-        "append",
-        "vote",
-        "pre_vote",
-        "snapshot",
-        "transfer",
-        "propose",
-        "read_index",
-        "hello",
-        "custom",
-    ];
-
-    /// Returns the method's number on the wire. A number is never reused for another method.
-    pub(crate) fn code(self) -> u32 {
-        match self {
-            Self::Append => 1,
-            Self::Vote => 2,
-            Self::PreVote => 3,
-            Self::Snapshot => 4,
-            Self::Transfer => 5,
-            Self::Propose => 6,
-            Self::ReadIndex => 7,
-            Self::Hello => 8,
-            Self::Custom(n) => 256 + u32::from(n),
-        }
-    }
-
-    /// Returns the method of a number on the wire, or `None` if this version does not know the number.
-    pub(crate) fn from_code(code: u32) -> Option<Self> {
-        Some(match code {
-            1 => Self::Append,
-            2 => Self::Vote,
-            3 => Self::PreVote,
-            4 => Self::Snapshot,
-            5 => Self::Transfer,
-            6 => Self::Propose,
-            7 => Self::ReadIndex,
-            8 => Self::Hello,
-            n => Self::Custom(u8::try_from(n.checked_sub(256)?).ok()?),
-        })
-    }
-
-    /// Returns the index of the method's name in [`Self::NAMES`].
-    pub(crate) fn ordinal(self) -> usize {
-        match self {
-            Self::Append => 0,
-            Self::Vote => 1,
-            Self::PreVote => 2,
-            Self::Snapshot => 3,
-            Self::Transfer => 4,
-            Self::Propose => 5,
-            Self::ReadIndex => 6,
-            Self::Hello => 7,
-            Self::Custom(_) => 8,
-        }
-    }
-
-    /// Returns the method's name in metrics.
+    /// Returns the method's number among those of the services: 1 for 257. Raft's methods and the hello have none.
     #[must_use]
-    pub fn as_str(self) -> &'static str {
-        Self::NAMES.get(self.ordinal()).copied().unwrap_or("custom")
+    pub fn service_number(self) -> Option<u8> {
+        code_to_service_number(self.code())
     }
 }
 
@@ -131,12 +162,26 @@ mod tests {
 
     #[test]
     fn a_kind_survives_the_wire() {
-        let custom = (0..=255).map(RpcMethod::Custom);
-        for method in (1..=8).filter_map(RpcMethod::from_code).chain(custom) {
-            assert_eq!(RpcMethod::from_code(method.code()), Some(method));
+        for code in (1..=8).chain(256..=511) {
+            assert_eq!(RpcMethod::from_code(code).map(RpcMethod::code), Some(code));
         }
         for unknown in [0, 9, 255, 512, u32::MAX] {
             assert_eq!(RpcMethod::from_code(unknown), None);
         }
+    }
+
+    #[test]
+    fn released_methods_keep_their_numbers() {
+        let names = |codes: std::ops::RangeInclusive<u32>| {
+            Vec::from_iter(codes.map(|code| RpcMethod::from_code(code).unwrap().as_str())).join(" ")
+        };
+        assert_eq!(names(1..=8), "append vote pre_vote snapshot transfer propose read_index hello");
+        assert_eq!(
+            names(257..=277),
+            "consent_receipt slice_notice node_status learning_session learning_key model_file served_model \
+             model_offer index_file checkpoint_file checkpoint_offer erasure_status slice_erasure ledger_head \
+             decision_replay decision_search user_handover user_history former_erasure visitor_instructions model_card"
+        );
+        assert_eq!(RpcMethod::from_code(511), Some(RpcMethod::Unknown(255)));
     }
 }

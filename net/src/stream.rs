@@ -11,7 +11,6 @@ use bailiwick_proto::failure::Failure;
 use bytes::Bytes;
 
 use crate::error::StreamError;
-use crate::metrics::add_to_counter;
 use crate::peer::{Domestic, Foreign, VerifiedPeer};
 use crate::transport::{Disconnect, Frame, FrameKind, FrameSink, FrameSource};
 use crate::wire;
@@ -37,7 +36,7 @@ impl PeerContext {
         if value.home() == self.peer.domain() {
             return Ok(());
         }
-        add_to_counter(&self.activity.metrics.pinned_sends_refused, 1);
+        self.activity.metrics.pinned_sends_refused.inc();
         let destination = self.peer.domain().clone();
         Err(PinnedError { home: value.home().clone(), destination })
     }
@@ -46,8 +45,9 @@ impl PeerContext {
         &self,
         value: &'a Pinned<T>,
     ) -> Result<Cleared<'a, T>, PinnedError> {
-        clear_for_peer(value, &self.peer.to_peer_domain())
-            .inspect_err(|_| add_to_counter(&self.activity.metrics.pinned_sends_refused, 1))
+        clear_for_peer(value, &self.peer.to_peer_domain()).inspect_err(|_| {
+            self.activity.metrics.pinned_sends_refused.inc();
+        })
     }
 }
 
@@ -190,7 +190,7 @@ impl AnySender {
             }
             Self::Foreign(sender) => {
                 // Every pinned value is refused. Even a value of the peer's own domain should not be in this domain.
-                add_to_counter(&sender.writer.context.activity.metrics.pinned_sends_refused, 1);
+                sender.writer.context.activity.metrics.pinned_sends_refused.inc();
                 let destination = sender.peer().domain().clone();
                 Err(PinnedError { home: value.home().clone(), destination }.into())
             }

@@ -179,7 +179,7 @@ mod tests {
             StreamPurpose::Bulk,
         ] {
             for group in [None, Some("users-eu-0".parse().unwrap())] {
-                let target = RpcTarget { method: RpcMethod::Custom(3), group };
+                let target = RpcTarget { method: RpcMethod::NodeStatus, group };
                 let header =
                     StreamHeader { purpose, target, timeout: Some(Duration::from_millis(7)) };
                 assert_eq!(StreamHeader::decode(header.encode()), Ok(header));

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bailiwick_net::metrics::{SampleType, read_resident_bytes};
+use bailiwick_net::metrics::read_resident_bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
@@ -68,8 +68,7 @@ impl Collector for NodeMetrics {
         self.encode_generations(&mut encoder)?;
         self.encode_authority(&mut encoder)?;
         self.encode_machine(&mut encoder)?;
-        self.encode_ages(&mut encoder)?;
-        self.encode_net(&mut encoder)
+        self.encode_ages(&mut encoder)
     }
 }
 
@@ -222,31 +221,6 @@ impl NodeMetrics {
         let help = "Signed statements that this node has applied";
         let metric = encoder.encode_descriptor("ledger_position", help, None, MetricType::Gauge)?;
         ConstGauge::new(u64_to_i64(self.0.control.view().ledger.position())).encode(metric)
-    }
-
-    fn encode_net(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let mut samples = self.0.mesh.metrics().snapshot();
-        samples.sort_by_key(|sample| sample.name);
-        for family in samples.chunk_by(|a, b| a.name == b.name) {
-            let Some(first) = family.first() else { continue };
-            let kind = match first.sample_type {
-                SampleType::Counter => MetricType::Counter,
-                SampleType::Gauge => MetricType::Gauge,
-            };
-            // A counter's suffix is the encoder's to add.
-            let name = first.name.trim_end_matches("_total");
-            let mut encoder = encoder.encode_descriptor(name, "Links between nodes", None, kind)?;
-            for sample in family {
-                let metric = encoder.encode_family(&sample.labels)?;
-                match sample.sample_type {
-                    SampleType::Counter => ConstCounter::new(sample.value).encode(metric)?,
-                    SampleType::Gauge => {
-                        ConstGauge::new(u64_to_i64(sample.value)).encode(metric)?
-                    }
-                }
-            }
-        }
-        Ok(())
     }
 }
 

@@ -179,7 +179,8 @@ async fn foreign_messages(cluster: &Cluster) {
 /// Checks that a traveler's token fetches nothing, and that a new home gets no history beyond the old one's reach.
 async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
     let link = peer.mesh.get_or_dial(&name("eu-west-1")).await.unwrap();
-    let (handover, history, not_home) = (17, 18, "not this person's home");
+    let (handover, history, not_home) =
+        (RpcMethod::UserHandover, RpcMethod::UserHistory, "not this person's home");
     for (home, method, reason) in [
         ("EU-DE", handover, not_home),
         ("IN", history, not_home),
@@ -187,7 +188,7 @@ async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
     ] {
         let token = cluster.mint_token(&cluster.token_args("rita", home));
         let request = HandoverRequest { format: 1, token, after: Vec::new() };
-        let target = RpcTarget::without_group(RpcMethod::Custom(method));
+        let target = RpcTarget::without_group(method);
         let refused = link.call(target, &request, LONG).await.unwrap_err();
         assert!(refused.to_string().contains(reason), "{refused}");
     }

@@ -17,9 +17,9 @@ use tokio::sync::Semaphore;
 use crate::world::frame;
 
 pub const ECHO: RpcMethod = RpcMethod::Propose;
-pub const PINNED: RpcMethod = RpcMethod::Custom(1);
-pub const FAIL: RpcMethod = RpcMethod::Custom(2);
-pub const GATED: RpcMethod = RpcMethod::Custom(3);
+pub const PINNED: RpcMethod = RpcMethod::Unknown(251);
+pub const FAIL: RpcMethod = RpcMethod::Unknown(252);
+pub const GATED: RpcMethod = RpcMethod::Unknown(253);
 
 pub struct Echo {
     domain: DomainId,

@@ -126,8 +126,12 @@ impl Member {
     }
 
     pub fn metric(&self, metric: &str) -> u64 {
-        let samples = self.mesh.metrics().snapshot();
-        samples.iter().filter(|s| s.name == metric).map(|s| s.value).sum()
+        let (mut registry, mut text) =
+            (prometheus_client::registry::Registry::default(), String::new());
+        self.mesh.metrics().register(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        let samples = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(metric));
+        samples.map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap()).sum()
     }
 
     pub async fn leave(self) {

@@ -128,7 +128,7 @@ impl BlobTransfer {
     /// file. Otherwise the failure of the last peer that was asked.
     pub async fn fetch_blob(
         &self,
-        method: u8,
+        method: RpcMethod,
         content: BlobId,
         store: &Arc<BlobStore>,
         first: Option<&NodeName>,
@@ -161,7 +161,7 @@ impl BlobTransfer {
     pub async fn fetch_from_node(
         &self,
         node: &NodeId,
-        method: u8,
+        method: RpcMethod,
         content: BlobId,
         store: &Arc<BlobStore>,
     ) -> Result<(), Failure> {
@@ -173,14 +173,13 @@ impl BlobTransfer {
     async fn receive_blob(
         &self,
         node: &NodeId,
-        method: u8,
+        method: RpcMethod,
         content: BlobId,
         store: &Arc<BlobStore>,
     ) -> Result<(), Failure> {
         let link =
             self.mesh.get_or_dial(node).await.map_err(|error| unavailable_failure(&error))?;
-        let (mut tx, mut rx) =
-            open_bulk_stream(&link, RpcTarget::without_group(RpcMethod::Custom(method))).await?;
+        let (mut tx, mut rx) = open_bulk_stream(&link, RpcTarget::without_group(method)).await?;
         let request = ModelRequest { format: FORMAT, sha256: content.sha256.to_vec() };
         tx.send(&request).await.map_err(|error| unavailable_failure(&error))?;
         let into = Arc::clone(store);

@@ -35,19 +35,19 @@ pub type OnHello = Box<dyn Fn(&VerifiedPeer, Hello) + Send + Sync>;
 
 /// The services that nodes offer each other besides Raft.
 pub trait PeerServices: Send + Sync + 'static {
-    /// Answers a call of the custom method `number`.
+    /// Answers a call of a service's method.
     fn handle_call<'a>(
         &'a self,
         from: &'a VerifiedPeer,
-        number: u8,
+        method: RpcMethod,
         body: Bytes,
     ) -> BoxFuture<'a, Result<RpcReply, Failure>>;
 
-    /// Serves a bulk transfer of the custom method `number`.
+    /// Serves a bulk transfer of a service's method.
     fn handle_transfer<'a>(
         &'a self,
         from: &'a VerifiedPeer,
-        number: u8,
+        method: RpcMethod,
         tx: AnySender,
         rx: FrameReceiver,
     ) -> BoxFuture<'a, ()>;
@@ -57,7 +57,7 @@ pub trait PeerServices: Send + Sync + 'static {
 pub struct PeerRpcHandler {
     /// The groups, set once they run. Until then, peers get `Unavailable` and try again.
     pub groups: OnceLock<Arc<RaftGroups>>,
-    /// The services behind the custom methods, set once they run.
+    /// The services, set once they run.
     pub services: OnceLock<Arc<dyn PeerServices>>,
     /// Checks each message before Raft sees it.
     pub gate: Arc<MessageGate>,
@@ -303,10 +303,10 @@ impl RpcHandler for PeerRpcHandler {
                     (self.on_hello)(from, hello);
                     Ok(RpcReply::exported(&(self.hello_builder)(&from.node_id())))
                 }
-                RpcMethod::Custom(number) => {
+                method if method.service_number().is_some() => {
                     let starting = || Failure::new(ErrorKind::Unavailable, "this node is starting");
                     let services = self.services.get().ok_or_else(starting)?;
-                    services.handle_call(from, number, body).await
+                    services.handle_call(from, method, body).await
                 }
                 _ => self.handle_raft_call(from, target, body).await,
             }
@@ -335,9 +335,9 @@ impl RpcHandler for PeerRpcHandler {
         rx: FrameReceiver,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let RpcMethod::Custom(number) = target.method {
+            if target.method.service_number().is_some() {
                 match self.services.get() {
-                    Some(services) => services.handle_transfer(from, number, tx, rx).await,
+                    Some(services) => services.handle_transfer(from, target.method, tx, rx).await,
                     None => {
                         let starting =
                             Failure::new(ErrorKind::Unavailable, "this node is starting");

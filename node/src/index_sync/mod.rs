@@ -23,9 +23,6 @@ use crate::blobs::{BlobStore, BlobTransfer};
 use crate::catalog::ItemCatalog;
 use crate::cluster::RaftGroups;
 
-/// The number of the RPC that sends a generation file.
-pub const GENERATION_METHOD_ID: u8 = 9;
-
 /// Keeps a node's item index in step with the cluster.
 pub struct IndexSync {
     /// Signs the command that publishes a generation.

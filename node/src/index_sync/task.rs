@@ -9,6 +9,7 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeName};
 use bailiwick_ledger::DomainSigner;
+use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, GenerationManifest, NameGeneration};
@@ -16,7 +17,7 @@ use prost::Message as _;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::plan::{self, AttemptOutcome, IndexStatus, PublishedGeneration, SyncAction};
-use super::{GENERATION_METHOD_ID, GenerationError, GenerationEvent, IndexSync, file};
+use super::{GenerationError, GenerationEvent, IndexSync, file};
 use crate::blobs::BlobId;
 use crate::catalog::FORMAT;
 use crate::cluster::RaftGroup;
@@ -220,7 +221,7 @@ impl IndexSync {
         let node = NodeName::new(node).ok();
         let fetched = self
             .blob_transfer
-            .fetch_blob(GENERATION_METHOD_ID, content, &self.blob_store, node.as_ref())
+            .fetch_blob(RpcMethod::IndexFile, content, &self.blob_store, node.as_ref())
             .await;
         fetched.map(|()| GenerationEvent::Fetched).map_err(GenerationError::Fetch)
     }

@@ -31,25 +31,6 @@ use crate::learning::participant::users::UserShardReader;
 use crate::models::ModelStore;
 use crate::policy::PolicyResolver;
 
-/// Method that opens a stream for a session of a run.
-pub const SESSION_METHOD_ID: u8 = 4;
-/// Method that returns a participant's public key.
-pub const KEY_METHOD_ID: u8 = 5;
-/// Method that sends a model file.
-pub const MODEL_METHOD_ID: u8 = 6;
-/// Method that returns the hash of the served model.
-pub const SERVED_MODEL_METHOD_ID: u8 = 7;
-/// Method that offers a finished model, so that peers fetch it before it is served.
-pub const MODEL_OFFER_METHOD_ID: u8 = 8;
-
-/// Method that sends a checkpoint file. (Number 9 belongs to the item index.)
-pub const CHECKPOINT_METHOD_ID: u8 = 10;
-/// Method that offers a checkpoint to nodes that may coordinate next.
-pub const CHECKPOINT_OFFER_METHOD_ID: u8 = 11;
-
-/// Method that sends a model's card.
-pub const CARD_METHOD_ID: u8 = 21;
-
 /// Version of the messages between nodes.
 pub(crate) const FORMAT: u32 = 1;
 /// Version of the messages of a session. Version 3 has a wide spectral basis with counts, and tests five weights.
@@ -212,16 +193,16 @@ impl FederatedLearning {
     pub async fn handle_peer_call(
         self: &Arc<Self>,
         from: &VerifiedPeer,
-        number: u8,
+        method: RpcMethod,
         body: &Bytes,
     ) -> Option<Result<RpcReply, Failure>> {
-        match number {
-            KEY_METHOD_ID => Some(self.answer_key_request(from, body.clone())),
-            MODEL_OFFER_METHOD_ID => Some(self.fetch_offered_model(from, body.clone()).await),
-            CHECKPOINT_OFFER_METHOD_ID => {
+        match method {
+            RpcMethod::LearningKey => Some(self.answer_key_request(from, body.clone())),
+            RpcMethod::ModelOffer => Some(self.fetch_offered_model(from, body.clone()).await),
+            RpcMethod::CheckpointOffer => {
                 Some(self.fetch_offered_checkpoint(from, body.clone()).await)
             }
-            SERVED_MODEL_METHOD_ID => Some(Ok(RpcReply::exported(&Serving {
+            RpcMethod::ServedModel => Some(Ok(RpcReply::exported(&Serving {
                 sha256: self.models.served_hash().unwrap_or_default(),
             }))),
             _ => None,
@@ -259,11 +240,7 @@ impl FederatedLearning {
         }
         let request = LearnKeyRequest { format: FORMAT, session: session.to_vec() };
         let answer = link
-            .call(
-                RpcTarget::without_group(RpcMethod::Custom(KEY_METHOD_ID)),
-                &request,
-                CALL_TIMEOUT,
-            )
+            .call(RpcTarget::without_group(RpcMethod::LearningKey), &request, CALL_TIMEOUT)
             .await;
         let answer = answer.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
         let key = LearnKey::decode(answer);
@@ -277,7 +254,7 @@ impl FederatedLearning {
         }
         let link = self.mesh.get_or_dial(node).await.ok()?;
         let request = ServingRequest { format: FORMAT };
-        let target = RpcTarget::without_group(RpcMethod::Custom(SERVED_MODEL_METHOD_ID));
+        let target = RpcTarget::without_group(RpcMethod::ServedModel);
         let answer = link.call(target, &request, Duration::from_millis(500)).await.ok()?;
         Serving::decode(answer).ok().map(|found| found.sha256).filter(|hash| !hash.is_empty())
     }

@@ -54,11 +54,7 @@ pub use coordinator::secure_sum::{MaskedUpdate, SecureAggregator};
 pub use coordinator::task::coordinate_training;
 pub use error::AggregationError;
 pub use item_knn::{NeighborListPositions, maintain_item_neighbors};
-pub use learner::{
-    CARD_METHOD_ID, CHECKPOINT_METHOD_ID, CHECKPOINT_OFFER_METHOD_ID, FederatedLearning,
-    KEY_METHOD_ID, KeyOffers, MODEL_METHOD_ID, MODEL_OFFER_METHOD_ID, SERVED_MODEL_METHOD_ID,
-    SESSION_METHOD_ID,
-};
+pub use learner::{FederatedLearning, KeyOffers};
 pub use participant::contributor::{ContributorError, MaskedContributor};
 pub use participant::key_exchange::{KeyExchange, RunId};
 pub use participant::masks::{PairMasks, RoundAttempt};

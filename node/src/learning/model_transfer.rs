@@ -15,9 +15,7 @@ use prost::Message as _;
 
 use crate::control::list_manifests;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::{
-    FORMAT, FederatedLearning, MODEL_METHOD_ID, MODEL_OFFER_METHOD_ID, broken_failure,
-};
+use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure};
 use crate::models::store::model_blob_id;
 
 /// Time that a peer has to fetch a model.
@@ -51,7 +49,7 @@ impl FederatedLearning {
     pub(crate) async fn fetch_model(&self, manifest: &ModelManifest) -> Result<(), Failure> {
         let content = model_blob_id(manifest).map_err(broken_failure)?;
         self.blob_transfer
-            .fetch_blob(MODEL_METHOD_ID, content, self.models.blob_store(), None)
+            .fetch_blob(RpcMethod::ModelFile, content, self.models.blob_store(), None)
             .await
     }
 
@@ -70,7 +68,12 @@ impl FederatedLearning {
             ModelManifest { sha256, length, terms: run.terms, ..ModelManifest::default() };
         let content = model_blob_id(&manifest).map_err(broken_failure)?;
         self.blob_transfer
-            .fetch_from_node(&from.node_id(), MODEL_METHOD_ID, content, self.models.blob_store())
+            .fetch_from_node(
+                &from.node_id(),
+                RpcMethod::ModelFile,
+                content,
+                self.models.blob_store(),
+            )
             .await?;
         self.run_blocking(move |learning| learning.check_model_file(&manifest)).await?;
         Ok(RpcReply::exported(&Serving { sha256: content.sha256.to_vec() }))
@@ -97,7 +100,7 @@ impl FederatedLearning {
         let offers = peers.filter(|name| self.mesh.is_connected(name)).map(|name| async {
             let link =
                 self.mesh.get_or_dial(name).await.map_err(|error| unavailable_failure(&error))?;
-            let target = RpcTarget::without_group(RpcMethod::Custom(MODEL_OFFER_METHOD_ID));
+            let target = RpcTarget::without_group(RpcMethod::ModelOffer);
             let taken = link.call(target, &offer, OFFER_TIMEOUT).await;
             taken.map(drop).map_err(|error| unavailable_failure(&error))
         });

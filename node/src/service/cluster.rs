@@ -9,7 +9,7 @@ use std::time::Duration;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
-use bailiwick_net::Mesh;
+use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
 use bailiwick_proto::v1::cluster_server::Cluster;
@@ -21,7 +21,7 @@ use prost::Message as _;
 use tonic::{Request, Response};
 
 use super::ServiceContext;
-use super::remote_domain::{STATUS_METHOD_ID, call_node};
+use super::remote_domain::call_node;
 use super::routes::RpcResult;
 use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::{ControlState, ControlView};
@@ -191,7 +191,7 @@ impl ClusterService {
             return None;
         }
         let request = StatusRequest { format: 1 };
-        let asked = call_node(&self.mesh, node, STATUS_METHOD_ID, &request, within).await;
+        let asked = call_node(&self.mesh, node, RpcMethod::NodeStatus, &request, within).await;
         Some((node.clone(), drop_hearsay(node, v1::ClusterStatus::decode(asked?).ok()?)))
     }
 

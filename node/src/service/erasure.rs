@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
-use bailiwick_net::Mesh;
+use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
@@ -24,7 +24,7 @@ use prost::Message as _;
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
 use super::erasure_status::{MemberAnswer, slice_to_proto, stores_to_proto};
-use super::remote_domain::{ERASURE_METHOD_ID, FORMAT, call_node};
+use super::remote_domain::{FORMAT, call_node};
 use super::user_access::LocalUser;
 use super::users::time_to_rfc3339;
 use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
@@ -206,7 +206,8 @@ impl ErasureService {
         if *node == self.context.identity.node_id() {
             return self.local_erasure_status(request).ok();
         }
-        let asked = call_node(&self.mesh, node, ERASURE_METHOD_ID, request, STATUS_TIMEOUT).await;
+        let asked =
+            call_node(&self.mesh, node, RpcMethod::ErasureStatus, request, STATUS_TIMEOUT).await;
         ErasureAnswer::decode(asked?).ok()
     }
 

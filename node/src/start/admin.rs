@@ -48,6 +48,7 @@ impl AdminServer {
             Arc::clone(&core.components),
             Arc::clone(&cluster),
         )));
+        core.components.mesh.metrics().register(&mut registry);
         Self { cluster, registry: Arc::new(registry) }
     }
 

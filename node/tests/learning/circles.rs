@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use bailiwick_net::RpcMethod;
 use bailiwick_node::blobs::BlobId;
-use bailiwick_node::learning::{CARD_METHOD_ID, CHECKPOINT_METHOD_ID, MODEL_METHOD_ID};
 use bailiwick_proto::peer::LearnAsk;
 use bailiwick_proto::peer::learn_ask::Ask;
 use bailiwick_proto::store::circle_command::Action;
@@ -45,7 +45,7 @@ fn find_learned_data(frames: &[&TappedFrame]) -> [bool; 4] {
 async fn can_fetch(
     world: &TestCluster,
     node: &str,
-    method: u8,
+    method: RpcMethod,
     sha256: &[u8],
     length: u64,
 ) -> bool {
@@ -81,7 +81,7 @@ async fn a_tap_on_all_links_finds_nothing_learned_at_the_border_of_a_circle() {
     assert_eq!(model.blend, None, "control has no figure of the judging");
     for (node, is_given) in [(US, false), ("eu-west-2", true)] {
         assert_eq!(
-            can_fetch(&world, node, MODEL_METHOD_ID, &model.sha256, model.length).await,
+            can_fetch(&world, node, RpcMethod::ModelFile, &model.sha256, model.length).await,
             is_given
         );
     }
@@ -90,7 +90,9 @@ async fn a_tap_on_all_links_finds_nothing_learned_at_the_border_of_a_circle() {
         frames.iter().partition(|frame| frame.domains.contains(&"eu".into()));
     assert_eq!(find_learned_data(&inside), [true; 4], "the tap is blind");
     assert_eq!(find_learned_data(&of_eu), [false; 4]);
-    assert!(!can_fetch(&world, US, CARD_METHOD_ID, &model.card_sha256, model.card_length).await);
+    assert!(
+        !can_fetch(&world, US, RpcMethod::ModelCard, &model.card_sha256, model.card_length).await
+    );
 
     // An operator copies the model of eu to us by hand.
     let name = format!("{}.model", models[0].sha256);
@@ -116,7 +118,8 @@ async fn a_transfer_that_ends_stops_the_run_and_deletes_the_model_abroad() {
 
     world.pass(Duration::from_secs(2 * 86_400));
     assert!(
-        !can_fetch(&world, US, CHECKPOINT_METHOD_ID, &checkpoint.sha256, checkpoint.length).await
+        !can_fetch(&world, US, RpcMethod::CheckpointFile, &checkpoint.sha256, checkpoint.length)
+            .await
     );
     for node in [IN, US] {
         let is_clean = || {

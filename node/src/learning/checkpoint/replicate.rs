@@ -18,9 +18,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::control::is_training;
 use crate::learning::checkpoint::store::PendingCheckpoint;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::{
-    CHECKPOINT_OFFER_METHOD_ID, FORMAT, FederatedLearning, broken_failure,
-};
+use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure};
 
 /// Time between two checks of the control group.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -93,7 +91,7 @@ impl FederatedLearning {
         let standbys = self.standby_coordinators(&terms_from_proto(run.terms.as_ref()).circle);
         let offers = standbys.iter().map(|name| async {
             let link = self.mesh.get_or_dial(name).await.ok()?;
-            let target = RpcTarget::without_group(RpcMethod::Custom(CHECKPOINT_OFFER_METHOD_ID));
+            let target = RpcTarget::without_group(RpcMethod::CheckpointOffer);
             link.call(target, &offer, within).await.ok()
         });
         let taken = join_all(offers).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::learning::TrainingOptions;
-use bailiwick_net::{AnySender, FrameReceiver, RpcReply, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::{LearningRun, TrainingCheckpoint};
@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::LoadedCheckpoint;
 use crate::learning::checkpoint::store::{PendingCheckpoint, checkpoint_blob_id};
-use crate::learning::learner::{CHECKPOINT_METHOD_ID, FederatedLearning, broken_failure};
+use crate::learning::learner::{FederatedLearning, broken_failure};
 
 /// Maximum number of attempts to fetch a checkpoint.
 const FETCH_ATTEMPTS_MAX: u32 = 3;
@@ -59,7 +59,7 @@ impl FederatedLearning {
         self.checkpoints.set_pending(PendingCheckpoint { run, checkpoint, write_time: None });
         let blob_store = self.checkpoints.blob_store();
         self.blob_transfer
-            .fetch_from_node(&from.node_id(), CHECKPOINT_METHOD_ID, content, blob_store)
+            .fetch_from_node(&from.node_id(), RpcMethod::CheckpointFile, content, blob_store)
             .await?;
         self.checkpoints.record_terms(&content.sha256, &current);
         self.checkpoints.count_arrival();
@@ -84,8 +84,10 @@ impl FederatedLearning {
         let blob_store = self.checkpoints.blob_store();
         let mut tries = 1;
         // The nodes that have it may be unreachable for a moment, for example after the loss of a coordinator.
-        while let Err(failure) =
-            self.blob_transfer.fetch_blob(CHECKPOINT_METHOD_ID, content, blob_store, None).await
+        while let Err(failure) = self
+            .blob_transfer
+            .fetch_blob(RpcMethod::CheckpointFile, content, blob_store, None)
+            .await
         {
             tries += 1;
             if tries > FETCH_ATTEMPTS_MAX {

@@ -18,7 +18,7 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::blobs::open_bulk_stream;
-use crate::learning::learner::{FederatedLearning, SESSION_FORMAT, SESSION_METHOD_ID};
+use crate::learning::learner::{FederatedLearning, SESSION_FORMAT};
 use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{UpdateAssembler, holdout_to_proto, task_to_proto};
 use crate::learning::{ItemNumbering, MaskedUpdate, RoundAttempt};
@@ -192,7 +192,7 @@ async fn connect_remote(
     if link.peer().domain() != domain {
         return Err(Failure::new(ErrorKind::Refused, format!("{node} does not stand in {domain}")));
     }
-    let target = RpcTarget::without_group(RpcMethod::Custom(SESSION_METHOD_ID));
+    let target = RpcTarget::without_group(RpcMethod::LearningSession);
     let (mut tx, mut rx) = open_bulk_stream(&link, target).await?;
     send_request(&mut tx, Ask::Begin(setup_to_proto(setup))).await?;
     for part in setup.numbering.item_ids().chunks(ITEMS_PER_MESSAGE) {

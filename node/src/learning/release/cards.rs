@@ -4,16 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::learning::GroupComparison;
-use bailiwick_net::{AnySender, FrameReceiver, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ModelManifest, StoredGroupFigures, StoredModelCard};
 use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::blobs::{BlobId, sha256_of};
-use crate::learning::learner::{
-    CARD_METHOD_ID, FORMAT, FederatedLearning, broken_failure, draw_random_id,
-};
+use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure, draw_random_id};
 
 /// A status waits this long for a card from another node.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -78,8 +76,12 @@ impl FederatedLearning {
         if let Ok(Some(found)) = self.run_blocking(read).await {
             return Some(found);
         }
-        let fetch =
-            self.blob_transfer.fetch_blob(CARD_METHOD_ID, card, self.models.card_store(), None);
+        let fetch = self.blob_transfer.fetch_blob(
+            RpcMethod::ModelCard,
+            card,
+            self.models.card_store(),
+            None,
+        );
         timeout(FETCH_TIMEOUT, fetch).await.ok()?.ok()?;
         self.run_blocking(read).await.ok()?
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement};
-use bailiwick_net::RpcReply;
+use bailiwick_net::{RpcMethod, RpcReply};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
 
 use super::EventService;
 use super::store::StoredEvents;
 use crate::service::caller::VerifiedCaller;
-use crate::service::remote_domain::{FORMAT, INSTRUCTIONS_METHOD_ID};
+use crate::service::remote_domain::FORMAT;
 use crate::users::{CommandOutcome, EventKind, UserEvent};
 
 /// The time for the way home and a write there. A router gives the whole request one second.
@@ -41,7 +41,7 @@ impl EventService {
         };
         let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT);
         let answer: Option<InstructionAnswer> =
-            client.ask_domain(home, INSTRUCTIONS_METHOD_ID, &notice).await;
+            client.ask_domain(home, RpcMethod::VisitorInstructions, &notice).await;
         stored.has_lost_instructions = answer.is_none();
         // The events in the slice are in the outcome already.
         let in_slice = EventPlacement::Linked(here.clone());

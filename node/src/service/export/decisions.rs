@@ -21,7 +21,6 @@ use super::ScanQueue;
 use crate::crypto::UserKey;
 use crate::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use crate::service::UserAccess;
-use crate::service::remote_domain::DECISIONS_METHOD_ID;
 use crate::service::users::time_to_rfc3339;
 
 /// A node begins no further file of its log after this time.
@@ -79,7 +78,7 @@ impl DecisionFinder {
         let AnyLink::Domestic(link) = &*link else { return None };
         let search = Pinned::new(self.users.context.domain().clone(), search.encode_to_vec());
         let cleared = clear_for_peer(&search, &PeerDomain::new(node.domain.clone())).ok()?;
-        let target = RpcTarget::without_group(RpcMethod::Custom(DECISIONS_METHOD_ID));
+        let target = RpcTarget::without_group(RpcMethod::DecisionSearch);
         FoundDecisions::decode(link.call_pinned(target, cleared, CALL_TIMEOUT).await.ok()?).ok()
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ReplayRequest;
 use bailiwick_proto::request_check::CheckedRequest as _;
@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use super::LawService;
 use super::replay::{ChangeCounts, LawComparison};
-use crate::service::remote_domain::{REPLAY_METHOD_ID, call_node};
+use crate::service::remote_domain::call_node;
 
 const DAYS_DEFAULT: u32 = 7;
 /// A node begins no further file of its log after this time.
@@ -67,7 +67,8 @@ impl LawService {
             return timeout(CALL_TIMEOUT, self.replay_own_log(request)).await.ok()?.ok();
         }
         let answer =
-            call_node(&self.rollout.mesh, node, REPLAY_METHOD_ID, request, CALL_TIMEOUT).await;
+            call_node(&self.rollout.mesh, node, RpcMethod::DecisionReplay, request, CALL_TIMEOUT)
+                .await;
         v1::DraftEffect::decode(answer?).ok()
     }
 

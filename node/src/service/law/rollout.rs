@@ -10,7 +10,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
-use bailiwick_net::Mesh;
+use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::statement_body::Content;
@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::control::{ControlClient, ControlState};
 use crate::service::ServiceContext;
-use crate::service::remote_domain::{LEDGER_HEAD_METHOD_ID, call_node};
+use crate::service::remote_domain::call_node;
 use crate::users::ClockMonitor;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -125,7 +125,7 @@ impl LawRollout {
             return Some(self.ledger().position());
         }
         let request = LedgerHead { position: wanted, digest: Vec::new() };
-        let call = call_node(&self.mesh, node, LEDGER_HEAD_METHOD_ID, &request, CALL_TIMEOUT);
+        let call = call_node(&self.mesh, node, RpcMethod::LedgerHead, &request, CALL_TIMEOUT);
         let head = LedgerHead::decode(timeout(CALL_TIMEOUT, call).await.ok()??).ok()?;
         // A position says nothing if other statements led to it.
         self.wait_for_position(head.position).await;

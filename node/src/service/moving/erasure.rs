@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerErasureAnswer, FormerErasureRequest, SliceErasureRequest};
 use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
 
 use crate::service::caller::VerifiedCaller;
-use crate::service::remote_domain::{FORMAT, FORMER_ERASURE_METHOD_ID};
+use crate::service::remote_domain::FORMAT;
 use crate::service::user_access::LocalUser;
 use crate::service::{ErasureService, RemoteDomainClient};
 use crate::users::read::read_erasure;
@@ -27,7 +28,7 @@ impl RemoteDomainClient {
     ) -> Option<bool> {
         let request = FormerErasureRequest { erasure: Some(erasure), fingerprint };
         let answer: FormerErasureAnswer =
-            self.ask_domain(domain, FORMER_ERASURE_METHOD_ID, &request).await?;
+            self.ask_domain(domain, RpcMethod::FormerErasure, &request).await?;
         Some(answer.had_user)
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
+use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::HistoryPage;
 use bailiwick_proto::store::EventRow;
@@ -14,7 +15,6 @@ use prost::Message as _;
 
 use super::{UserMove, unfinished_move, unreadable_answer};
 use crate::blobs::sha256_of;
-use crate::service::remote_domain::HISTORY_METHOD_ID;
 use crate::users::read::EventReader;
 use crate::users::{CommandTime, EventKind, UserEvent, UserRecord};
 
@@ -59,7 +59,7 @@ impl UserMove<'_> {
                 break;
             }
             let request = self.build_request(after);
-            let page = self.client.ask_domain(domain, HISTORY_METHOD_ID, &request).await;
+            let page = self.client.ask_domain(domain, RpcMethod::UserHistory, &request).await;
             let page: HistoryPage = page.ok_or_else(|| unfinished_move(domain))?;
             moved.left_behind.extend(self.add_interests(&page, &record, &decision).await?);
             let events = self.select_events(&page, &record, &decision, &mut moved)?;

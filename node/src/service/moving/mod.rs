@@ -14,6 +14,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::DomainSet;
+use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Handover, HandoverRequest, SliceErasureRequest};
 use bailiwick_proto::{v1, validate};
@@ -21,7 +22,7 @@ use futures::future::join_all;
 
 use self::history::MovedHistory;
 use super::caller::VerifiedCaller;
-use super::remote_domain::{FORMAT, HANDOVER_METHOD_ID};
+use super::remote_domain::FORMAT;
 use super::user_access::LocalUser;
 use super::{RemoteDomainClient, UserService};
 use crate::blobs::sha256_of;
@@ -59,7 +60,7 @@ impl UserService {
         };
         let asked = attempt.build_request(Vec::new());
         let calls = Vec::from_iter(domains.iter().map(|domain| {
-            attempt.client.ask_domain::<Handover>(domain, HANDOVER_METHOD_ID, &asked)
+            attempt.client.ask_domain::<Handover>(domain, RpcMethod::UserHandover, &asked)
         }));
         let mut handovers = Vec::new();
         for (domain, handover) in domains.iter().zip(join_all(calls).await) {
