@@ -2,7 +2,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::request_check::AccessRule;
+use bailiwick_proto::routes::AccessRule;
 
 use super::{TokenScope, VerifiedToken};
 

@@ -1,4 +1,4 @@
-use bailiwick_proto::request_check::{ACCESS_RULES, AccessRule};
+use bailiwick_proto::routes::{ACCESS_RULES, AccessRule};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;

@@ -10,6 +10,7 @@ pub mod failure;
 mod import_report;
 mod json_field;
 pub mod request_check;
+pub mod routes;
 pub mod token_scope;
 pub mod validate;
 

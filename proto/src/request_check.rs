@@ -1,139 +1,15 @@
-//! The rules of the public methods: the token that each needs, and the check of its request.
+//! The checks of public requests that need no state.
 //!
-//! A router applies both before it forwards a request, and the node applies them again. Both read the same tables, so
-//! neither refuses a call that the other allows.
+//! A router applies them before it forwards a request, and the node applies them again. So neither refuses a call that
+//! the other allows.
 
 use bailiwick_core::limits::VECTOR_DIMENSIONS_MAX;
 use prost::Message;
 
 use crate::call_version::CallVersion;
 use crate::failure::Failure;
-use crate::token_scope::TokenScope;
+pub use crate::routes::{ACCESS_RULES, AccessRule, PublicRequest};
 use crate::{v1, validate};
-
-/// The token and scopes that a method needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AccessRule {
-    /// No token is needed. A token that is sent needs the scope.
-    Open(TokenScope),
-    /// Any token.
-    Token,
-    /// A token with one of the scopes.
-    Scoped(&'static [TokenScope]),
-}
-
-impl AccessRule {
-    /// Returns the scope to ask for. Any scope of a list suffices, and the first is the usual one.
-    #[must_use]
-    pub fn usual_scope(self) -> Option<TokenScope> {
-        match self {
-            Self::Open(scope) => Some(scope),
-            Self::Token => None,
-            Self::Scoped(scopes) => scopes.first().copied(),
-        }
-    }
-
-    /// Returns the rule of a method such as `Person/Export`. A method that is not in the table is for operators.
-    #[must_use]
-    pub fn of_method(method: &str) -> Self {
-        let row = ACCESS_RULES.iter().find(|(name, _)| *name == method);
-        row.map_or(OPERATE_CLUSTER, |(_, rule)| *rule)
-    }
-}
-
-/// A user's own controls. A guardian has the same ones for the child.
-const USER_CONTROLS: AccessRule = AccessRule::Scoped(&[TokenScope::Person, TokenScope::Guardian]);
-const CHANGE_CATALOG: AccessRule = AccessRule::Scoped(&[TokenScope::ItemsWrite]);
-const IMPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Import]);
-const READ_PACKS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyRead]);
-const WRITE_DRAFTS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyWrite]);
-const ANY_STAFF: AccessRule =
-    AccessRule::Scoped(&[TokenScope::PolicyWrite, TokenScope::PolicyApprove]);
-const OPERATE_CLUSTER: AccessRule = AccessRule::Scoped(&[TokenScope::ClusterAdmin]);
-
-/// The rule of each method of `bailiwick.v1`.
-pub const ACCESS_RULES: [(&str, AccessRule); 37] = [
-    ("Recommendations/Recommend", AccessRule::Open(TokenScope::Recommend)),
-    ("Events/Record", AccessRule::Scoped(&[TokenScope::Events])),
-    ("Imports/Events", IMPORT_EVENTS),
-    ("Imports/ResolveHomes", IMPORT_EVENTS),
-    ("Person/GetConsent", USER_CONTROLS),
-    ("Person/PutConsent", USER_CONTROLS),
-    ("Person/GetInterests", USER_CONTROLS),
-    ("Person/PutInterests", USER_CONTROLS),
-    ("Person/Export", USER_CONTROLS),
-    ("Person/Erase", USER_CONTROLS),
-    ("Person/GetErasure", USER_CONTROLS),
-    ("Person/ExportLocal", USER_CONTROLS),
-    ("Person/MoveHome", USER_CONTROLS),
-    ("Items/ResizeVectors", CHANGE_CATALOG),
-    ("Items/Put", CHANGE_CATALOG),
-    ("Items/Get", AccessRule::Token),
-    ("Items/Patch", CHANGE_CATALOG),
-    ("Items/Delete", CHANGE_CATALOG),
-    ("Policies/List", READ_PACKS),
-    ("Policies/Get", READ_PACKS),
-    ("Law/Status", READ_PACKS),
-    ("Law/Log", READ_PACKS),
-    ("Law/GetDraft", READ_PACKS),
-    ("Law/GetEffect", READ_PACKS),
-    ("Law/CreateDraft", WRITE_DRAFTS),
-    ("Law/Submit", WRITE_DRAFTS),
-    ("Law/Approve", AccessRule::Scoped(&[TokenScope::PolicyApprove])),
-    ("Law/Activate", ANY_STAFF),
-    ("Law/Discard", ANY_STAFF),
-    ("Law/Suspend", ANY_STAFF),
-    ("Law/ChangeKey", ANY_STAFF),
-    ("Cluster/Status", OPERATE_CLUSTER),
-    ("Learning/Start", OPERATE_CLUSTER),
-    ("Learning/Status", OPERATE_CLUSTER),
-    ("Learning/RollBack", OPERATE_CLUSTER),
-    ("Learning/Release", OPERATE_CLUSTER),
-    ("Probe/Echo", OPERATE_CLUSTER),
-];
-
-/// The message of a public method. Only signed statements share one type.
-pub trait PublicRequest {
-    /// The method, as [`ACCESS_RULES`] names it.
-    const METHOD: &'static str;
-}
-
-macro_rules! public_requests {
-    ($($message:ty => $method:literal,)*) => {
-        $(impl PublicRequest for $message {
-            const METHOD: &'static str = $method;
-        })*
-    };
-}
-
-public_requests! {
-    v1::RecommendRequest => "Recommendations/Recommend",
-    v1::RecordEventsRequest => "Events/Record",
-    tonic::Streaming<v1::ImportedEvent> => "Imports/Events",
-    v1::ResolveHomesRequest => "Imports/ResolveHomes",
-    v1::GetConsentRequest => "Person/GetConsent",
-    v1::PutConsentRequest => "Person/PutConsent",
-    v1::GetInterestsRequest => "Person/GetInterests",
-    v1::PutInterestsRequest => "Person/PutInterests",
-    v1::ExportRequest => "Person/Export",
-    v1::EraseRequest => "Person/Erase",
-    v1::GetErasureRequest => "Person/GetErasure",
-    v1::MoveRequest => "Person/MoveHome",
-    v1::ResizeVectorsRequest => "Items/ResizeVectors",
-    tonic::Streaming<v1::Item> => "Items/Put",
-    v1::GetItemRequest => "Items/Get",
-    v1::PatchItemRequest => "Items/Patch",
-    v1::DeleteItemRequest => "Items/Delete",
-    v1::LawStatusRequest => "Law/Status",
-    v1::LawLogRequest => "Law/Log",
-    v1::GetDraftRequest => "Law/GetDraft",
-    v1::DraftEffectRequest => "Law/GetEffect",
-    v1::ClusterStatusRequest => "Cluster/Status",
-    v1::StartLearningRequest => "Learning/Start",
-    v1::LearningStatusRequest => "Learning/Status",
-    v1::RollBackModelRequest => "Learning/RollBack",
-    v1::ReleaseModelRequest => "Learning/Release",
-}
 
 /// A public request that can be checked without the state of a node.
 pub trait CheckedRequest: Message {

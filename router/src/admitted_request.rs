@@ -12,12 +12,12 @@ use bailiwick_core::routing::RequestRoute;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{Operation, RouteClass};
 use http::{HeaderMap, HeaderName};
 use rand::Rng as _;
 use tokio::time::Instant;
 
 use crate::config::{RoutingConfig, TIMEOUT_MAX};
-use crate::endpoints::{Operation, RouteClass};
 use crate::fairness::ClientStanding;
 
 const GPC: HeaderName = HeaderName::from_static("sec-gpc");

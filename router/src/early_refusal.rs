@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::routes::Operation;
 use bytes::Bytes;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS};
 use http::request::Parts;
 use http::{HeaderValue, Response};
 
-use crate::endpoints::Operation;
 use crate::fairness::ClientStanding;
 use crate::http_api::has_small_body;
 use crate::http_response::HttpFailure;

@@ -9,6 +9,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
+use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::cluster_server::{Cluster, ClusterServer};
 use bailiwick_proto::v1::events_server::{Events, EventsServer};
@@ -25,11 +26,9 @@ use tokio::time::timeout;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
-
 use tracing::Instrument as _;
 
 use crate::admitted_request::AdmittedRequest;
-use crate::endpoints::{BodyKind, Operation};
 use crate::fairness::mark_node_answer;
 use crate::grpc_health::ReadinessService;
 use crate::request_body::BodyError;

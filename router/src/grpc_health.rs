@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_proto::routes::Operation;
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, unfold};
 use tokio::time::sleep;
@@ -12,7 +13,6 @@ use tonic_health::pb::health_server::{self, Health};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use tonic_reflection::pb::v1::server_reflection_server;
 
-use crate::endpoints::Operation;
 use crate::state::RouterState;
 
 /// The time after which a client that watches learns of a change.

@@ -12,13 +12,13 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::Consent;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
+use bailiwick_proto::routes::Operation;
 use bailiwick_proto::{v1, validate};
 use http::header::LOCATION;
 use http::{HeaderValue, Response, StatusCode};
 use prost::Message;
 
 use crate::admitted_request::AdmittedRequest;
-use crate::endpoints::Operation;
 use crate::http_api::HttpInput;
 use crate::http_response::{HttpFailure, to_json_response};
 use crate::lease::{LEASE_TIMEOUT, renew_lease};
@@ -89,7 +89,21 @@ impl RouterState {
             Operation::GetPolicy => {
                 to_json_response(&self.get_policy(&parse_pack_query(input)?).await?)
             }
-            Operation::Law(operation) => self.answer_law(operation, admitted, input).await,
+            Operation::LawStatus => forward!(v1::LawStatusRequest {} => LawStatus),
+            Operation::LawLog => {
+                forward!(v1::LawLogRequest { after: input.query.get_number("after")? } => LawLog)
+            }
+            Operation::CreateDraft => forward!(body SignedRequest => PolicyDraft),
+            Operation::GetDraft => {
+                forward!(v1::GetDraftRequest { id: input.path_parameter? } => PolicyDraft)
+            }
+            Operation::DraftEffect => forward!(parse_effect_query(input)? => DraftEffect),
+            Operation::SubmitDraft
+            | Operation::ApproveDraft
+            | Operation::ActivateDraft
+            | Operation::DiscardDraft => forward!(parse_draft_step(input)? => PolicyDraft),
+            Operation::Suspend => forward!(body SignedRequest => PolicySuspension),
+            Operation::ChangeKey => forward!(body SignedRequest => PolicyKey),
             Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
             Operation::StartLearning => forward!(body StartLearningRequest => LearningStatus),
             Operation::LearningStatus => forward!(v1::LearningStatusRequest {} => LearningStatus),
@@ -189,6 +203,16 @@ impl RouterState {
 fn parse_pack_query(input: HttpInput) -> HandlerResult<v1::GetPolicyRequest> {
     let version = input.query.get_number("version")?;
     Ok(v1::GetPolicyRequest { pack: input.path_parameter?, version })
+}
+
+fn parse_effect_query(input: HttpInput) -> HandlerResult<v1::DraftEffectRequest> {
+    let days = input.query.get_number("days")?;
+    Ok(v1::DraftEffectRequest { id: input.path_parameter?, days })
+}
+
+fn parse_draft_step(input: HttpInput) -> HandlerResult<v1::SignedRequest> {
+    let body = input.parse_body()?;
+    Ok(v1::SignedRequest { id: Some(input.path_parameter?), ..body })
 }
 
 fn parse_item_patch(input: HttpInput) -> HandlerResult<v1::PatchItemRequest> {

@@ -10,6 +10,7 @@ use axum::routing::MethodFilter;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::{v1, validate};
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT, HeaderValue};
@@ -19,11 +20,9 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
-
 use tracing::Instrument as _;
 
 use crate::admitted_request::AdmittedRequest;
-use crate::endpoints::{BodyKind, Operation};
 use crate::fairness::mark_node_answer;
 use crate::http_response::{
     HttpFailure, build_json_response, build_redirect_response, to_json_response,

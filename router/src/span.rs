@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::trace::TRACE_TARGET;
+use bailiwick_proto::routes::Operation;
 use tracing::Span;
 use tracing::field::Empty;
 
 use crate::admitted_request::AdmittedRequest;
-use crate::endpoints::Operation;
 use crate::metrics::{OperationLabels, RequestLabels};
 use crate::state::RouterState;
 

@@ -18,6 +18,7 @@ use bailiwick_core::routing::{
     EventHome, RequestPurpose, RequestRoute, RoutingContext, route_request,
 };
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{BodyKind, Operation, RouteClass};
 use http::request::Parts;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
@@ -26,7 +27,6 @@ use crate::admission::{AdaptiveLimiter, AdmissionPermit};
 use crate::admitted_request::{self, AdmittedRequest};
 use crate::client_address::ClientAddresses;
 use crate::config::RoutingConfig;
-use crate::endpoints::{BodyKind, Operation, RouteClass};
 use crate::fairness::ClientStanding;
 use crate::metrics::RouterMetrics;
 use crate::peer_limit::PeerLimit;
@@ -231,15 +231,10 @@ impl RouterState {
         admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
         let (up, edges) =
             (view.reachable_domains(), view.edge_urls.keys().cloned().collect::<BTreeSet<_>>());
-        // Only its own nodes sign for a domain, export its data, or know its models.
-        let processors = match admitted.operation {
-            Operation::Law(_)
-            | Operation::ExportLocal
-            | Operation::StartLearning
-            | Operation::LearningStatus
-            | Operation::RollBackModel
-            | Operation::ReleaseModel => Vec::new(),
-            _ => list_processor_domains(&view, &law, class),
+        let processors = if admitted.operation.is_local() {
+            Vec::new()
+        } else {
+            list_processor_domains(&view, &law, class)
         };
         let places = RoutingContext {
             local_domain: &self.local_domain,

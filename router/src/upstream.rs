@@ -10,6 +10,7 @@ use bailiwick_core::routing::{RequestRoute, RouteTarget};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::CallEffect;
 use bytes::Bytes;
 use prost::Message;
 use rand::Rng as _;
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::admitted_request::AdmittedRequest;
-use crate::endpoints::CallEffect;
 use crate::metrics::{CallLabels, CallOutcome};
 use crate::node_client::{is_from_service, is_provably_unsent};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY, unreachable_failure};

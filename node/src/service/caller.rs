@@ -7,7 +7,7 @@ use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Servic
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::request_check::{AccessRule, PublicRequest};
+use bailiwick_proto::routes::{AccessRule, PublicRequest};
 use tonic::Request;
 
 use super::ServiceContext;

@@ -8,7 +8,7 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::request_check::AccessRule;
+use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::UsersRefusal;
 use bytes::Bytes;
 

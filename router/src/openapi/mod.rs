@@ -3,12 +3,11 @@
 use std::sync::LazyLock;
 
 use bailiwick_proto::failure::ErrorBody;
+use bailiwick_proto::routes::{AccessRule, BodyKind, Operation};
 use http::StatusCode;
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
-
-use crate::endpoints::{AccessRule, BodyKind, Operation, reference_schema};
 
 /// Returns a part of the notes. A test checks that every operation has its own.
 fn read_note(pointer: &str) -> Value {
@@ -112,7 +111,7 @@ fn describe_operation(operation: Operation, schemas: &mut SchemaGenerator) -> Va
 
 fn describe_responses(operation: Operation, schemas: &mut SchemaGenerator) -> Value {
     let schema = operation.response_schema(schemas);
-    let error = reference_schema::<ErrorBody>(schemas);
+    let error = Value::from(schemas.subschema_for::<ErrorBody>());
     let describe = |description: &str, schema: &Value| {
         let content = json!({ "application/json": { "schema": schema } });
         json!({ "description": description, "content": content })

@@ -199,7 +199,7 @@ fn good_body(operation: Operation) -> &'static str {
         Operation::ReleaseModel => {
             r#"{"model": "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "by": "ops"}"#
         }
-        Operation::Law(law) if law.is_signed() => {
+        _ if operation.grpc_service() == "bailiwick.v1.Law" && operation.method() == "POST" => {
             r#"{"statement": "{}", "key": "k", "signature": "s"}"#
         }
         _ => "",

@@ -12,7 +12,7 @@ use bailiwick_net::{ExpectedPeer, ProcessIdentity, TrustBundle};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::envelope::PublicCall;
-use bailiwick_proto::request_check::ACCESS_RULES;
+use bailiwick_proto::routes::ACCESS_RULES;
 use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
 use bytes::Bytes;
 use futures::future::join_all;

@@ -1,0 +1,306 @@
+//! The table of the public API, with one row a route.
+//!
+//! ```text
+//! Variant, "name in metrics and OpenAPI", METHOD "/path",
+//!     "Service/Method"(Request) -> Answer,
+//!     rules;
+//! ```
+//! `Request: stream` takes one message a line. `Request: shared` is a message that does not tell its method.
+
+use http::{Method, StatusCode};
+use schemars::SchemaGenerator;
+use serde_json::Value;
+
+use super::rules::{
+    APPROVE_DRAFTS, AccessRule, CATALOG, DEFAULTS, IMPORT_EVENTS, LAW, LEARNING, OPERATE_CLUSTER,
+    READ_PACKS, RouteClass, RouteRules, SEND_EVENTS, USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
+};
+use crate::token_scope::TokenScope;
+use crate::v1;
+
+/// The message of a public method.
+pub trait PublicRequest {
+    /// The method, as [`ACCESS_RULES`] names it.
+    const METHOD: &'static str;
+}
+
+/// One row of the table.
+pub(super) struct Route {
+    pub(super) name: &'static str,
+    pub(super) method: Method,
+    pub(super) path: &'static str,
+    pub(super) grpc_method: &'static str,
+    pub(super) is_stream: bool,
+    pub(super) request_schema: fn(&mut SchemaGenerator) -> Value,
+    pub(super) response_schema: fn(&mut SchemaGenerator) -> Value,
+    pub(super) rules: RouteRules,
+}
+
+macro_rules! is_stream {
+    (stream) => {
+        true
+    };
+    ($(shared)?) => {
+        false
+    };
+}
+
+macro_rules! public_request {
+    ($method:literal, $message:ty, shared) => {};
+    ($method:literal, $message:ty, stream) => {
+        public_request!($method, tonic::Streaming<$message>);
+    };
+    ($method:literal, $message:ty) => {
+        impl PublicRequest for $message {
+            const METHOD: &'static str = $method;
+        }
+    };
+}
+
+macro_rules! routes {
+    ($(
+        $(#[$doc:meta])+
+        $operation:ident, $name:literal, $method:ident $path:literal,
+        $grpc_method:literal($request:ident $(: $form:ident)?) -> $answer:ident,
+        $rules:expr;
+    )+) => {
+        /// One operation of the public API.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        pub enum Operation {
+            $($(#[$doc])+ $operation,)+
+        }
+
+        const ROUTE_COUNT: usize = [$($name),+].len();
+
+        /// The rule of each method of `bailiwick.v1`.
+        pub const ACCESS_RULES: [(&str, AccessRule); ROUTE_COUNT] = [$(($grpc_method, $rules.access)),+];
+
+        impl Operation {
+            /// Every operation.
+            pub const ALL: [Self; ROUTE_COUNT] = [$(Self::$operation),+];
+
+            pub(super) fn route(self) -> &'static Route {
+                match self {
+                    $(Self::$operation => {
+                        static ROUTE: Route = Route {
+                            name: $name,
+                            method: Method::$method,
+                            path: $path,
+                            grpc_method: $grpc_method,
+                            is_stream: is_stream!($($form)?),
+                            request_schema: |schemas| schemas.subschema_for::<v1::$request>().into(),
+                            response_schema: |schemas| schemas.subschema_for::<v1::$answer>().into(),
+                            rules: $rules,
+                        };
+                        &ROUTE
+                    })+
+                }
+            }
+        }
+
+        $(public_request!($grpc_method, v1::$request $(, $form)?);)+
+    };
+}
+
+routes! {
+    /// Returning a ranked list.
+    Recommend, "recommend", POST "/v1/recommendations",
+        "Recommendations/Recommend"(RecommendRequest) -> RecommendResponse,
+        RouteRules {
+            access: AccessRule::Open(TokenScope::Recommend),
+            class: RouteClass::List,
+            only_reads: true,
+            ..DEFAULTS
+        };
+
+    /// Recording events. The answer is 202 for events that wait for their group's quorum.
+    RecordEvents, "record_events", POST "/v1/events",
+        "Events/Record"(RecordEventsRequest) -> RecordEventsResponse,
+        RouteRules {
+            access: SEND_EVENTS,
+            class: RouteClass::Events,
+            success: &[StatusCode::OK, StatusCode::ACCEPTED],
+            ..DEFAULTS
+        };
+
+    /// Importing past events of many users.
+    ImportEvents, "import_events", POST "/v1/import/events",
+        "Imports/Events"(ImportedEvent: stream) -> ImportEventsResponse,
+        RouteRules { access: IMPORT_EVENTS, timeout_seconds_min: 30, ..USER_DATA };
+
+    /// Finding the domains of homes, before an import.
+    ResolveHomes, "resolve_homes", POST "/v1/import/homes",
+        "Imports/ResolveHomes"(ResolveHomesRequest) -> ResolveHomesResponse,
+        RouteRules { access: IMPORT_EVENTS, only_reads: true, ..DEFAULTS };
+
+    /// Reading the user's consent and switches.
+    GetConsent, "get_consent", GET "/v1/me/consent",
+        "Person/GetConsent"(GetConsentRequest) -> Consent,
+        RouteRules { query: &["revision"], ..USER_DATA };
+
+    /// Changing the user's consent and switches.
+    PutConsent, "put_consent", PUT "/v1/me/consent",
+        "Person/PutConsent"(PutConsentRequest) -> Consent,
+        USER_DATA;
+
+    /// Reading the interests that the user chose.
+    GetInterests, "get_interests", GET "/v1/me/interests",
+        "Person/GetInterests"(GetInterestsRequest) -> Interests,
+        RouteRules { query: &["revision"], ..USER_DATA };
+
+    /// Replacing the interests that the user chose.
+    PutInterests, "put_interests", PUT "/v1/me/interests",
+        "Person/PutInterests"(PutInterestsRequest) -> Interests,
+        USER_DATA;
+
+    /// Exporting all data of the user.
+    Export, "export", GET "/v1/me/export",
+        "Person/Export"(ExportRequest) -> ExportResponse,
+        RouteRules { query: &["decisions_before"], timeout_seconds_min: 30, ..USER_DATA };
+
+    /// Erasing all data of the user. It may delete a lot at once.
+    Erase, "erase", DELETE "/v1/me",
+        "Person/Erase"(EraseRequest) -> ErasureReceipt,
+        RouteRules { success: &[StatusCode::ACCEPTED], timeout_seconds_min: 10, ..USER_DATA };
+
+    /// Reading the progress of an erasure. All members of the group report theirs.
+    GetErasure, "get_erasure", GET "/v1/erasures/{id}",
+        "Person/GetErasure"(GetErasureRequest) -> Erasure,
+        RouteRules { timeout_seconds_min: 5, ..USER_DATA };
+
+    /// Exporting the user's data in this router's domain.
+    ExportLocal, "export_local", GET "/v1/me/export/local",
+        "Person/ExportLocal"(ExportRequest: shared) -> ExportResponse,
+        RouteRules {
+            access: USER_CONTROLS,
+            is_local: true,
+            query: &["decisions_before"],
+            timeout_seconds_min: 30,
+            ..DEFAULTS
+        };
+
+    /// Bringing the user's data to a new home.
+    MoveHome, "move_home", POST "/v1/me/move",
+        "Person/MoveHome"(MoveRequest) -> MoveResponse,
+        RouteRules { timeout_seconds_min: 60, ..USER_DATA };
+
+    /// Changing the length of the items' vectors.
+    ResizeVectors, "resize_vectors", PUT "/v1/vectors",
+        "Items/ResizeVectors"(ResizeVectorsRequest) -> ResizeVectorsResponse,
+        RouteRules { timeout_seconds_min: 30, ..CATALOG };
+
+    /// Uploading items.
+    PutItems, "put_items", PUT "/v1/items",
+        "Items/Put"(Item: stream) -> PutItemsResponse,
+        RouteRules { timeout_seconds_min: 30, ..CATALOG };
+
+    /// Reading one item.
+    GetItem, "get_item", GET "/v1/items/{item}",
+        "Items/Get"(GetItemRequest) -> Item,
+        RouteRules { access: AccessRule::Token, ..CATALOG };
+
+    /// Hiding one item, or showing it again.
+    PatchItem, "patch_item", PATCH "/v1/items/{item}",
+        "Items/Patch"(PatchItemRequest) -> PatchItemResponse,
+        CATALOG;
+
+    /// Deleting one item.
+    DeleteItem, "delete_item", DELETE "/v1/items/{item}",
+        "Items/Delete"(DeleteItemRequest) -> DeleteItemResponse,
+        CATALOG;
+
+    /// Listing the packs.
+    ListPolicies, "list_policies", GET "/v1/policies",
+        "Policies/List"(ListPoliciesRequest) -> ListPoliciesResponse,
+        RouteRules { access: READ_PACKS, ..DEFAULTS };
+
+    /// Reading one pack.
+    GetPolicy, "get_policy", GET "/v1/policies/{pack}",
+        "Policies/Get"(GetPolicyRequest) -> Policy,
+        RouteRules { access: READ_PACKS, query: &["version"], ..DEFAULTS };
+
+    /// Reading packs, drafts, suspensions and keys.
+    LawStatus, "law_status", GET "/v1/policies/status",
+        "Law/Status"(LawStatusRequest) -> LawStatus,
+        RouteRules { access: READ_PACKS, ..LAW };
+
+    /// Reading the history of the law.
+    LawLog, "law_log", GET "/v1/policies/log",
+        "Law/Log"(LawLogRequest) -> LawLog,
+        RouteRules { access: READ_PACKS, query: &["after"], ..LAW };
+
+    /// Beginning a change of the law.
+    CreateDraft, "create_draft", POST "/v1/policies/drafts",
+        "Law/CreateDraft"(SignedRequest: shared) -> PolicyDraft,
+        RouteRules { access: WRITE_DRAFTS, ..LAW };
+
+    /// Reading one draft.
+    GetDraft, "get_draft", GET "/v1/policies/drafts/{id}",
+        "Law/GetDraft"(GetDraftRequest) -> PolicyDraft,
+        RouteRules { access: READ_PACKS, ..LAW };
+
+    /// Finding what a draft would change.
+    DraftEffect, "draft_effect", GET "/v1/policies/drafts/{id}/effect",
+        "Law/GetEffect"(DraftEffectRequest) -> DraftEffect,
+        RouteRules { access: READ_PACKS, query: &["days"], timeout_seconds_min: 30, ..LAW };
+
+    /// Handing a draft to the approvers.
+    SubmitDraft, "submit_draft", POST "/v1/policies/drafts/{id}/submit",
+        "Law/Submit"(SignedRequest: shared) -> PolicyDraft,
+        RouteRules { access: WRITE_DRAFTS, ..LAW };
+
+    /// Approving a draft.
+    ApproveDraft, "approve_draft", POST "/v1/policies/drafts/{id}/approve",
+        "Law/Approve"(SignedRequest: shared) -> PolicyDraft,
+        RouteRules { access: APPROVE_DRAFTS, ..LAW };
+
+    /// Starting or scheduling a draft.
+    ActivateDraft, "activate_draft", POST "/v1/policies/drafts/{id}/activate",
+        "Law/Activate"(SignedRequest: shared) -> PolicyDraft,
+        LAW;
+
+    /// Ending a draft.
+    DiscardDraft, "discard_draft", POST "/v1/policies/drafts/{id}/discard",
+        "Law/Discard"(SignedRequest: shared) -> PolicyDraft,
+        LAW;
+
+    /// Stopping profiling or a variant.
+    Suspend, "suspend", POST "/v1/policies/suspend",
+        "Law/Suspend"(SignedRequest: shared) -> PolicySuspension,
+        LAW;
+
+    /// Adding or revoking a key of staff.
+    ChangeKey, "change_key", POST "/v1/policies/keys",
+        "Law/ChangeKey"(SignedRequest: shared) -> PolicyKey,
+        LAW;
+
+    /// Reading the state of the cluster.
+    ClusterStatus, "cluster_status", GET "/v1/cluster",
+        "Cluster/Status"(ClusterStatusRequest) -> ClusterStatus,
+        RouteRules { access: OPERATE_CLUSTER, ..DEFAULTS };
+
+    /// Starting a training run.
+    StartLearning, "start_learning", POST "/v1/learning",
+        "Learning/Start"(StartLearningRequest) -> LearningStatus,
+        LEARNING;
+
+    /// Reading the progress of training, and the model in use.
+    LearningStatus, "learning_status", GET "/v1/learning",
+        "Learning/Status"(LearningStatusRequest) -> LearningStatus,
+        LEARNING;
+
+    /// Returning to the previous model.
+    RollBackModel, "roll_back_model", POST "/v1/learning/rollback",
+        "Learning/RollBack"(RollBackModelRequest) -> LearningStatus,
+        RouteRules { may_find_nothing: true, ..LEARNING };
+
+    /// Serving a model that waits for a person.
+    ReleaseModel, "release_model", POST "/v1/learning/release",
+        "Learning/Release"(ReleaseModelRequest) -> LearningStatus,
+        RouteRules { may_find_nothing: true, ..LEARNING };
+
+    /// Echoing a message. Benchmarks use its latency as their baseline.
+    Echo, "echo", POST "/v1/probe",
+        "Probe/Echo"(EchoRequest) -> EchoResponse,
+        RouteRules { access: OPERATE_CLUSTER, only_reads: true, ..DEFAULTS };
+}
