@@ -16,3 +16,4 @@ pub mod ranking;
 pub mod rng;
 pub mod routing;
 mod simd;
+pub mod time;

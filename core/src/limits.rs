@@ -1,4 +1,6 @@
-//! All limits in one place: the largest sizes of ids, requests and items, lifetimes, and waiting times.
+//! The limits that several crates share: the largest sizes of ids, requests and items, and a few lifetimes.
+//!
+//! A limit or timeout that only one module needs stands in that module.
 
 /// Bytes of a jurisdiction's id.
 pub const JURISDICTION_BYTES_MAX: usize = 32;

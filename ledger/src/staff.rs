@@ -7,8 +7,6 @@ use bailiwick_proto::store::FirstStaff;
 use crate::refusal::require;
 use crate::{KeyGrant, LedgerRefusal, PublicKey, StaffRole};
 
-/// The time from the activation of a loosening to its start.
-pub(crate) const LOOSENING_WAIT_SECONDS: u32 = 24 * 60 * 60;
 const HANDLE_BYTES_MAX: usize = 64;
 
 #[derive(Debug, Clone)]

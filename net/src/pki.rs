@@ -16,6 +16,7 @@ use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_base::secret::{self, FileError, SecretBytes};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
+use bailiwick_core::time::DAY;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use zeroize::Zeroizing;
 
@@ -34,8 +35,6 @@ pub const CA_FILE: &str = "ca.pem";
 pub const CA_KEY_FILE: &str = "ca.key";
 /// The key that the domain's nodes sign receipts with, in its domain's folder. It is an Ed25519 seed of 32 bytes.
 pub const RECEIPT_KEY_FILE: &str = "receipt.key";
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The lifetimes of certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

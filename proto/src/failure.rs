@@ -1,5 +1,6 @@
 //! The failure that a caller gets, and its mapping to gRPC and HTTP.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -24,6 +25,18 @@ impl Failure {
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), field: None, retry_after: None }
+    }
+
+    /// Creates a failure of kind `broken` with the text of `error`.
+    #[must_use]
+    pub fn broken(error: impl Display) -> Self {
+        Self::new(ErrorKind::Broken, error.to_string())
+    }
+
+    /// Creates a failure of kind `unavailable` with the text of `error`.
+    #[must_use]
+    pub fn unavailable(error: impl Display) -> Self {
+        Self::new(ErrorKind::Unavailable, error.to_string())
     }
 
     /// Creates a failure for an invalid `field` in a request.

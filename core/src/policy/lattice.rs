@@ -260,9 +260,4 @@ impl StrictnessChange {
             _ => Self::Incomparable,
         }
     }
-
-    /// Compares two values of one type.
-    pub fn compare_values<T: Strictness>(old: &T, new: &T) -> Self {
-        Self::from_comparison(new.is_at_least_as_strict_as(old), old.is_at_least_as_strict_as(new))
-    }
 }

@@ -14,6 +14,9 @@ use bailiwick_core::policy::{Suspension, SuspensionScope};
 
 use crate::LedgerRefusal;
 
+/// The time from the activation of a loosening to its start.
+pub(crate) const LOOSENING_WAIT_SECONDS: u32 = 24 * 60 * 60;
+
 fn parse_suspension(
     domain: &DomainId,
     place: Option<&Jurisdiction>,

@@ -7,12 +7,13 @@ use bailiwick_core::policy::{PackFile, SuspensionScope};
 use bailiwick_proto::v1;
 use jiff::civil::Date;
 
+use crate::changes::LOOSENING_WAIT_SECONDS;
 use crate::draft::{
     DraftPhase, DraftRecord, LawChange, SignedStep, SuspensionPhase, SuspensionRecord,
 };
 use crate::packs::{PackOrigin, PackPhase, StoredPack};
 use crate::signing::statement::format_time;
-use crate::staff::{LOOSENING_WAIT_SECONDS, StaffKey};
+use crate::staff::StaffKey;
 use crate::{Ledger, LedgerRefusal, PublicKey};
 
 /// The time in which a second person reviews a tightening.

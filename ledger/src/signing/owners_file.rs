@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::statement::KeyGrant;
 use crate::LedgerRefusal;
-use crate::staff::{DomainStaff, LOOSENING_WAIT_SECONDS};
+use crate::changes::LOOSENING_WAIT_SECONDS;
+use crate::staff::DomainStaff;
 
 /// The file's name.
 pub const OWNERS_FILE: &str = "owners.toml";

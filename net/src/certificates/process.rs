@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::enrollment_client::EnrollmentClient;
 use bailiwick_proto::edge::{Credentials, Issuer, RenewRequest};
@@ -24,7 +25,6 @@ use crate::{ExpectedPeer, ProcessRole, TlsCredentials, TrustBundle};
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a renewal that failed.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(5);
-const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 type UpkeepResult = Result<(), Box<dyn Error + Send + Sync>>;
 

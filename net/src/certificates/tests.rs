@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
+use bailiwick_core::time::DAY;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 
 use super::process::is_due;
@@ -13,8 +13,6 @@ use super::*;
 use crate::pki::{self, CertificateLifetimes};
 use crate::tls::PeerVerifier;
 use crate::{ProcessIdentity, TrustBundle};
-
-const DAY: Duration = Duration::from_secs(86_400);
 
 struct Domain {
     dir: tempfile::TempDir,

@@ -42,14 +42,6 @@ pub struct BlobTransfer {
     pub offload: BlockingExecutor,
 }
 
-fn broken_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Broken, error.to_string())
-}
-
-fn unavailable_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Unavailable, error.to_string())
-}
-
 /// Opens a stream for bulk data to a peer, in this domain or in another one.
 pub async fn open_bulk_stream(
     link: &AnyLink,
@@ -63,7 +55,7 @@ pub async fn open_bulk_stream(
             link.open_bulk_stream(target).await.map(|(tx, rx)| (AnySender::Foreign(tx), rx))
         }
     };
-    opened.map_err(|error| unavailable_failure(&error))
+    opened.map_err(Failure::unavailable)
 }
 
 impl BlobTransfer {
@@ -90,7 +82,7 @@ impl BlobTransfer {
         tx: &mut AnySender,
         rx: &mut FrameReceiver,
     ) -> Result<(), Failure> {
-        let request_bytes = rx.recv().await.map_err(|error| unavailable_failure(&error))?;
+        let request_bytes = rx.recv().await.map_err(Failure::unavailable)?;
         let request_bytes = request_bytes
             .ok_or_else(|| Failure::new(ErrorKind::Invalid, "no file is requested"))?;
         let request = ModelRequest::decode(request_bytes);
@@ -107,16 +99,15 @@ impl BlobTransfer {
         let missing = || {
             Failure::new(ErrorKind::NotFound, "this node has no such file for the caller's domain")
         };
-        let mut file = opened.map_err(|error| broken_failure(&error))?.ok_or_else(missing)?;
+        let mut file = opened.map_err(Failure::broken)?.ok_or_else(missing)?;
         loop {
             let read = self.offload.call(move || read_chunk(file)).await;
-            let (bytes, rest) =
-                read.map_err(|error| broken_failure(&error))?.map_err(|e| broken_failure(&e))?;
+            let (bytes, rest) = read.map_err(Failure::broken)?.map_err(Failure::broken)?;
             if bytes.is_empty() {
                 return Ok(());
             }
             file = rest;
-            tx.send(&ModelPart { bytes }).await.map_err(|error| unavailable_failure(&error))?;
+            tx.send(&ModelPart { bytes }).await.map_err(Failure::unavailable)?;
         }
     }
 
@@ -167,7 +158,7 @@ impl BlobTransfer {
     ) -> Result<(), Failure> {
         let within = FILE_TIMEOUT_BASE + Duration::from_secs(content.length / BYTES_PER_SECOND_MIN);
         let fetched = timeout(within, self.receive_blob(node, method, content, store)).await;
-        fetched.unwrap_or_else(|_| Err(unavailable_failure(&"the peer is too slow")))
+        fetched.unwrap_or_else(|_| Err(Failure::unavailable("the peer is too slow")))
     }
 
     async fn receive_blob(
@@ -177,18 +168,17 @@ impl BlobTransfer {
         content: BlobId,
         store: &Arc<BlobStore>,
     ) -> Result<(), Failure> {
-        let link =
-            self.mesh.get_or_dial(node).await.map_err(|error| unavailable_failure(&error))?;
+        let link = self.mesh.get_or_dial(node).await.map_err(Failure::unavailable)?;
         let (mut tx, mut rx) = open_bulk_stream(&link, RpcTarget::without_group(method)).await?;
         let request = ModelRequest { format: FORMAT, sha256: content.sha256.to_vec() };
-        tx.send(&request).await.map_err(|error| unavailable_failure(&error))?;
+        tx.send(&request).await.map_err(Failure::unavailable)?;
         let into = Arc::clone(store);
         let mut writer = self.run_blocking(move || into.open_writer(content)).await?;
         loop {
             let part = timeout(CHUNK_TIMEOUT, rx.recv()).await;
-            let part = part.map_err(|_| unavailable_failure(&"the peer sends nothing"))?;
-            let Some(part) = part.map_err(|error| unavailable_failure(&error))? else { break };
-            let part = ModelPart::decode(part).map_err(|error| broken_failure(&error))?;
+            let part = part.map_err(|_| Failure::unavailable("the peer sends nothing"))?;
+            let Some(part) = part.map_err(Failure::unavailable)? else { break };
+            let part = ModelPart::decode(part).map_err(Failure::broken)?;
             writer = self.run_blocking(move || write_chunk(writer, &part.bytes)).await?;
         }
         tx.finish();
@@ -200,11 +190,7 @@ impl BlobTransfer {
         &self,
         work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Failure> {
-        self.offload
-            .call(work)
-            .await
-            .map_err(|e| broken_failure(&e))?
-            .map_err(|e| broken_failure(&e))
+        self.offload.call(work).await.map_err(Failure::broken)?.map_err(Failure::broken)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bailiwick_core::ids::{GroupId, UserSlot};
+use bailiwick_core::ids::GroupId;
 
 use super::RaftGroup;
 
@@ -34,13 +34,5 @@ impl RaftGroups {
     /// The users groups, by number.
     pub fn users_groups(&self) -> impl Iterator<Item = &Arc<RaftGroup>> {
         self.iter().filter(|group| group.id().pinned_to().is_some())
-    }
-
-    /// Returns the users group that stores the users of a slot.
-    #[must_use]
-    pub fn group_of_slot(&self, slot: UserSlot) -> Option<&Arc<RaftGroup>> {
-        let count = self.users_groups().count();
-        let number = usize::from(slot.get()).checked_rem(count)?;
-        self.users_groups().nth(number)
     }
 }

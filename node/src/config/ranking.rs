@@ -15,12 +15,12 @@ use std::num::NonZeroU64;
 
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::SlateObjectives;
+use bailiwick_core::time::DAY_MS;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::ErrorCollector;
 
-const DAY_MS: f64 = 24.0 * 3_600_000.0;
 /// The longest half-life: a hundred years. Beyond it, all items would be equally fresh.
 const HALF_LIFE_DAYS_MAX: f64 = 36_500.0;
 
@@ -105,7 +105,7 @@ fn parse_ratio(errors: &mut ErrorCollector, name: &str, value: Option<f64>) -> R
 
 fn parse_half_life(days: f64) -> Result<NonZeroU64, String> {
     let within = (0.0..=HALF_LIFE_DAYS_MAX).contains(&days);
-    let ms = NonZeroU64::new((days * DAY_MS) as u64).filter(|_| within);
+    let ms = NonZeroU64::new((days * DAY_MS as f64) as u64).filter(|_| within);
     ms.ok_or_else(|| format!("{days} is not a number of days above 0, up to {HALF_LIFE_DAYS_MAX}"))
 }
 

@@ -182,6 +182,7 @@ fn truncate_torn_tail(path: &Path, tail: &ChainTail) -> io::Result<File> {
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_core::time::DAY_MS;
     use std::time::{Instant, SystemTime};
 
     use bailiwick_core::limits;
@@ -190,8 +191,6 @@ mod tests {
 
     use super::super::FORMAT;
     use super::*;
-
-    const DAY_MS: i64 = 86_400_000;
 
     fn record(n: i64) -> DecisionRecord {
         DecisionRecord {

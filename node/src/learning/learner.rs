@@ -89,16 +89,12 @@ pub struct FederatedLearning {
     pub neighbor_positions: NeighborListPositions,
 }
 
-pub(crate) fn broken_failure(error: impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Broken, error.to_string())
-}
-
 pub(crate) fn draw_random_id() -> Result<[u8; 16], Failure> {
     let mut id = [0; 16];
     SystemRandom::new()
         .fill(&mut id)
         .map(|()| id)
-        .map_err(|_| broken_failure("no random id could be drawn"))
+        .map_err(|_| Failure::broken("no random id could be drawn"))
 }
 
 /// Withdraws the keys of a session when it is dropped.
@@ -181,7 +177,7 @@ impl FederatedLearning {
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let learning = Arc::clone(self);
-        self.offload.call(move || work(&learning)).await.map_err(broken_failure)?
+        self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
     }
 
     pub(crate) fn control_group(&self) -> Result<&Arc<crate::cluster::RaftGroup>, Failure> {

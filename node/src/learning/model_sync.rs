@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use crate::control::{is_running, list_manifests};
 use crate::learning::FederatedLearning;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::broken_failure;
 use crate::models::ServedModel;
 use crate::models::cache::load_shared_model;
 
@@ -51,7 +50,7 @@ async fn sweep_models(learning: &Arc<FederatedLearning>) {
         }
         (swept, swept_at) = (used, Instant::now());
         let removed = learning.run_blocking(|learning| {
-            learning.models.remove_unused(|| learning.list_used_models()).map_err(broken_failure)
+            learning.models.remove_unused(|| learning.list_used_models()).map_err(Failure::broken)
         });
         if let Err(failure) = removed.await {
             tracing::warn!(%failure, "old models were not removed");
@@ -130,17 +129,17 @@ impl FederatedLearning {
             load_shared_model(&manifest.sha256, |shared| match shared {
                 // A node that shares another node's copy still needs a whole file of its own for the next start.
                 Some(model) => {
-                    let whole = learning.models.has_model(&manifest).map_err(broken_failure)?;
+                    let whole = learning.models.has_model(&manifest).map_err(Failure::broken)?;
                     Ok(whole.then_some(model))
                 }
                 None => {
-                    let file = learning.models.read(&manifest).map_err(broken_failure)?;
+                    let file = learning.models.read(&manifest).map_err(Failure::broken)?;
                     let build = |file| ServedModel::from_file(manifest.sha256.clone(), file);
-                    let built = file.map(build).transpose().map_err(broken_failure)?;
+                    let built = file.map(build).transpose().map_err(Failure::broken)?;
                     Ok(built.map(Arc::new))
                 }
             })
         });
-        read.await.map_err(broken_failure)?
+        read.await.map_err(Failure::broken)?
     }
 }

@@ -15,15 +15,11 @@ use prost::Message as _;
 
 use crate::control::list_manifests;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure};
+use crate::learning::learner::{FORMAT, FederatedLearning};
 use crate::models::store::model_blob_id;
 
 /// Time that a peer has to fetch a model.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
-
-fn unavailable_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Unavailable, error.to_string())
-}
 
 impl FederatedLearning {
     /// Sends a model file to a peer that asks for it, if the peer's domain may hold it.
@@ -47,7 +43,7 @@ impl FederatedLearning {
 
     /// Fetches a model file from the first peer that has all of it.
     pub(crate) async fn fetch_model(&self, manifest: &ModelManifest) -> Result<(), Failure> {
-        let content = model_blob_id(manifest).map_err(broken_failure)?;
+        let content = model_blob_id(manifest).map_err(Failure::broken)?;
         self.blob_transfer
             .fetch_blob(RpcMethod::ModelFile, content, self.models.blob_store(), None)
             .await
@@ -66,7 +62,7 @@ impl FederatedLearning {
         self.models.expect_file(&run.run, &sha256);
         let manifest =
             ModelManifest { sha256, length, terms: run.terms, ..ModelManifest::default() };
-        let content = model_blob_id(&manifest).map_err(broken_failure)?;
+        let content = model_blob_id(&manifest).map_err(Failure::broken)?;
         self.blob_transfer
             .fetch_from_node(
                 &from.node_id(),
@@ -98,11 +94,10 @@ impl FederatedLearning {
         let peers =
             view.nodes.keys().filter(|name| **name != self.node && circle.contains(&name.domain));
         let offers = peers.filter(|name| self.mesh.is_connected(name)).map(|name| async {
-            let link =
-                self.mesh.get_or_dial(name).await.map_err(|error| unavailable_failure(&error))?;
+            let link = self.mesh.get_or_dial(name).await.map_err(Failure::unavailable)?;
             let target = RpcTarget::without_group(RpcMethod::ModelOffer);
             let taken = link.call(target, &offer, OFFER_TIMEOUT).await;
-            taken.map(drop).map_err(|error| unavailable_failure(&error))
+            taken.map(drop).map_err(Failure::unavailable)
         });
         let taken: Vec<Result<(), Failure>> = join_all(offers).await;
         match taken.iter().any(Result::is_ok) || taken.is_empty() {
@@ -125,7 +120,7 @@ impl FederatedLearning {
         if !list_manifests(&own)
             .any(|model| model.sha256 == manifest.sha256 && model.terms != manifest.terms)
         {
-            self.models.blob_store().remove(&manifest.sha256).map_err(broken_failure)?;
+            self.models.blob_store().remove(&manifest.sha256).map_err(Failure::broken)?;
         }
         Err(Failure::new(ErrorKind::Refused, "the model's file is of another circle"))
     }

@@ -4,6 +4,7 @@
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, Ratio};
 use bailiwick_core::rng::CounterRng;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::v1;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
@@ -13,7 +14,6 @@ use super::caller::VerifiedCaller;
 
 /// The prefix that separates these hashes from all others.
 const HASH_PREFIX: &[u8] = b"bailiwick exploration 1";
-const DAY_MS: i64 = 24 * 3_600_000;
 
 impl RecommendService {
     /// Returns true if the operator allows exploration.

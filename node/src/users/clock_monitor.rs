@@ -160,6 +160,7 @@ fn median_with_own(mut skews: Vec<i64>) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_core::time::DAY_MS;
     use std::sync::atomic::{AtomicI64, Ordering};
 
     use bailiwick_core::placement::NodeLocation;
@@ -168,8 +169,7 @@ mod tests {
 
     use super::*;
 
-    const DAY: i64 = 86_400_000;
-    const NOON: i64 = 20_000 * DAY + DAY / 2;
+    const NOON: i64 = 20_000 * DAY_MS + DAY_MS / 2;
 
     /// A node whose clock can be set, and its peers.
     struct Story {
@@ -214,14 +214,14 @@ mod tests {
     async fn only_a_majority_proves_a_clock_wrong() {
         for (own, peers, is_right) in [
             (0, vec![], true),
-            (0, vec![DAY], true),
-            (0, vec![DAY, 0], true),
-            (DAY, vec![0, 0], false),
-            (-DAY, vec![0, 0], false),
-            (DAY, vec![0], true),
+            (0, vec![DAY_MS], true),
+            (0, vec![DAY_MS, 0], true),
+            (DAY_MS, vec![0, 0], false),
+            (-DAY_MS, vec![0, 0], false),
+            (DAY_MS, vec![0], true),
             (9_000, vec![0, 0], true),
             (11_000, vec![0, 0], false),
-            (DAY, vec![0, 0, DAY, DAY, 0], true),
+            (DAY_MS, vec![0, 0, DAY_MS, DAY_MS, 0], true),
         ] {
             let story = Story::new(own);
             story.greet(&peers);
@@ -231,8 +231,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_wrong_clock_is_corrected_by_the_median() {
-        let story = Story::new(DAY);
-        story.greet(&[5, 6, 7, DAY]);
+        let story = Story::new(DAY_MS);
+        story.greet(&[5, 6, 7, DAY_MS]);
         assert_eq!(story.monitor.now(), Ok(UnixMillis(NOON + 7)));
         let right = |number: u8| {
             story.monitor.is_peer_right(&format!("eu/eu-west-{number}").parse().unwrap())
@@ -242,7 +242,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_clock_that_jumps_does_not_outvote_the_first_peer_that_says_hello() {
-        for jump_ms in [DAY, -DAY] {
+        for jump_ms in [DAY_MS, -DAY_MS] {
             let story = Story::new(0);
             story.greet(&[0, 0]);
             story.offset_ms.store(jump_ms, Ordering::Relaxed);
@@ -264,7 +264,7 @@ mod tests {
         assert!(story.monitor.check_clock().is_ok());
         advance(Duration::from_secs(3600)).await;
         assert!(story.monitor.check_clock().is_ok(), "time that passes is no jump");
-        story.offset_ms.store(DAY, Ordering::Relaxed);
+        story.offset_ms.store(DAY_MS, Ordering::Relaxed);
         assert!(story.monitor.check_clock().is_err() && story.monitor.now().is_err());
         advance(Duration::from_secs(5)).await;
         story.greet(&[0, 0]);
@@ -276,7 +276,7 @@ mod tests {
         story.greet(&[0, 0]);
         advance(Duration::from_secs(1)).await;
         assert!(story.monitor.check_clock().is_ok(), "it was set right");
-        story.offset_ms.store(DAY, Ordering::Relaxed);
+        story.offset_ms.store(DAY_MS, Ordering::Relaxed);
         assert!(story.monitor.check_clock().is_err());
         advance(HELLO_WAIT_MAX).await;
         assert!(story.monitor.check_clock().is_ok(), "no peer can be reached");

@@ -6,6 +6,7 @@
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::Decision;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 
 use super::event::UserEvent;
@@ -14,8 +15,6 @@ use super::schema::{FORMAT, UsersRowKind};
 use crate::crypto::DEFAULT_TENANT;
 use crate::users::command_batch::CommandBatch;
 
-/// The milliseconds of a day.
-pub(super) const DAY_MS: i64 = 24 * 3600 * 1000;
 /// The number of days after which a weight counts half.
 const HALF_LIFE_DAYS: i64 = 30;
 

@@ -2,6 +2,7 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Consent;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{TombstoneRow, UsersCommand, UsersRefusal};
 use bailiwick_raft::store::machine::KeyValue;
@@ -13,8 +14,6 @@ use prost::Message as _;
 use super::schema::UsersRowKind;
 use super::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use super::*;
-
-const DAY: i64 = 86_400_000;
 
 fn wish(receipt: u8) -> UserErasure {
     UserErasure { receipt_hash: [receipt; 32], holder_hash: [9; 32], is_trainable: true }
@@ -222,7 +221,9 @@ fn what_is_of_before_comes_too_late() {
 #[test]
 fn a_second_erasure_does_not_forget_what_the_first_one_took() {
     let both = [(LogVersion::NEWEST, (0, 1)), (LogVersion::FIRST, (1, 0))];
-    for ((log_version, first_again), apart) in both.into_iter().flat_map(|v| [(v, 100), (v, DAY)]) {
+    for ((log_version, first_again), apart) in
+        both.into_iter().flat_map(|v| [(v, 100), (v, DAY_MS)])
+    {
         let mut replica = UsersReplica::new();
         replica.log_version = log_version;
         let at =
@@ -295,9 +296,9 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     let sent = [at("1", 9), at("old", 4), at("new", 9)];
     assert_eq!(count(&mut replica, &sent, NOW.plus_ms(9)), 1);
     assert!(!read::are_marks_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
-    count(&mut replica, &[], NOW.plus_ms(DAY));
+    count(&mut replica, &[], NOW.plus_ms(DAY_MS));
     assert_eq!(of_kind(&replica, UsersRowKind::Mark).len(), 3, "they last until the next day ends");
-    count(&mut replica, &[], NOW.plus_ms(2 * DAY));
+    count(&mut replica, &[], NOW.plus_ms(2 * DAY_MS));
     assert!(of_kind(&replica, UsersRowKind::Mark).is_empty());
     assert!(read::are_marks_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
 }
@@ -374,7 +375,7 @@ fn some_events(days: i64) -> impl Strategy<Value = Vec<(u8, i64, UserEvent)>> {
         let events = list.into_iter().enumerate().map(|(n, (who, item, kind, day))| {
             let kind = EventKind::ALL[kind];
             let mut event = test_event(&format!("e{n}"), &format!("i{item}"), kind.as_str());
-            event.at = NOW.plus_ms(day * DAY);
+            event.at = NOW.plus_ms(day * DAY_MS);
             (who, day, event)
         });
         events.collect()
@@ -385,12 +386,12 @@ fn some_events(days: i64) -> impl Strategy<Value = Vec<(u8, i64, UserEvent)>> {
 fn with_and_without(events: &[(u8, i64, UserEvent)]) -> (UsersReplica, UsersReplica) {
     let (mut with, mut without) = (UsersReplica::new(), UsersReplica::new());
     for (who, day, event) in events {
-        let when = NOW.plus_ms(day * DAY);
+        let when = NOW.plus_ms(day * DAY_MS);
         let command = likes(&with, &format!("p{who}"), std::slice::from_ref(event), when);
         with.apply_raw(&command);
         without.apply_raw(if *who == 0 { b"" } else { &command });
     }
-    let command = erasing(&with, 1, NOW.plus_ms(30 * DAY));
+    let command = erasing(&with, 1, NOW.plus_ms(30 * DAY_MS));
     with.apply_raw(&command);
     without.apply_raw(b"");
     // Marks of erased ids are deleted when the second day after the erasure begins.
@@ -399,7 +400,7 @@ fn with_and_without(events: &[(u8, i64, UserEvent)]) -> (UsersReplica, UsersRepl
         &test_user_key("p9"),
         &[],
         CountingPolicy::Counted,
-        NOW.plus_ms(32 * DAY),
+        NOW.plus_ms(32 * DAY_MS),
     );
     let command = unpin_bytes(command.unwrap());
     with.apply_raw(&command);

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::counters::{DAY_MS, decayed};
+use super::counters::decayed;
 use super::schema::{UsersRowKind, counter_key_to_item};
 use crate::crypto::DEFAULT_TENANT;
 use crate::users::row_cipher::decode_row;

@@ -5,11 +5,12 @@
 //! id was erased in the last two days.
 
 use bailiwick_core::ids::{EventId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{PersonChange, TombstoneRow, WrappedKey};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
-use super::counters::{DAY_MS, day_of};
+use super::counters::day_of;
 use super::event::UserEvent;
 use super::outcome::CommandRefusal;
 use super::schema::{FORMAT, UsersRowKind};

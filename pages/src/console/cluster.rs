@@ -1,13 +1,12 @@
 //! The cluster: where each node stands, which groups it holds, who leads, and how far each replica is behind.
 
+use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
 use super::StaffView;
 use super::parts::{render_intro, render_panel, render_table};
 use super::text::reveal_controls;
-
-const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 fn render_node(node: &v1::NodeStatus) -> Markup {
     let state = match (node.reachable, node.ready, node.draining) {

@@ -326,12 +326,6 @@ impl WriteAheadLog {
         self.read_group(group, GroupIndex::last_position)
     }
 
-    /// Returns the groups that the log has records of.
-    #[must_use]
-    pub fn group_names(&self) -> Vec<Arc<str>> {
-        self.shared.lock_state().index.groups.keys().cloned().collect()
-    }
-
     /// Returns the number of segment files.
     #[must_use]
     pub fn segment_count(&self) -> usize {

@@ -137,12 +137,6 @@ impl ResolvedPack {
         &self.pack
     }
 
-    /// Returns the files of the pack and its ancestors, from the pack itself upwards.
-    #[must_use]
-    pub fn inheritance_chain(&self) -> &[Arc<PackFile>] {
-        &self.chain
-    }
-
     /// Returns the domain that stores linked data of the pack's residents.
     #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {

@@ -4,10 +4,10 @@ use std::num::NonZeroU64;
 
 use super::*;
 use crate::ranking::constraints::{RemainingQuotas, VectorSum, usize_to_f32};
+use crate::time::DAY_MS;
 
 const CATEGORIES: [&str; 4] = ["Art", "Bach", "Chess", "Dance"];
 const CREATORS: [&str; 4] = ["Ann", "Ben", "Cleo", "Dan"];
-const DAY_MS: i64 = 24 * 3_600_000;
 
 /// The features of an item that objectives read: categories as bits, a creator, an age in days.
 type Look = (u8, usize, i64);

@@ -3,13 +3,14 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::learning::PrivacyCost;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{DomainLearning, PrivacyLedger, PrivacySpent, SpendPrivacy};
 
 use super::ChangeResult;
 use super::runs::require_running;
 
 /// The age after which spent budget no longer counts.
-const LEDGER_WINDOW_MS: i64 = 365 * 24 * 3600 * 1000;
+const LEDGER_WINDOW_MS: i64 = 365 * DAY_MS;
 /// The most entries in the ledger. Beyond it, the oldest entry is added to the next one.
 const ENTRIES_MAX: usize = 1000;
 

@@ -18,7 +18,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::control::is_training;
 use crate::learning::checkpoint::store::PendingCheckpoint;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure};
+use crate::learning::learner::{FORMAT, FederatedLearning};
 
 /// Time between two checks of the control group.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -122,7 +122,7 @@ impl FederatedLearning {
             learning
                 .checkpoints
                 .remove_unused(learning.lawful_run().filter(is_training).as_ref())
-                .map_err(broken_failure)
+                .map_err(Failure::broken)
         })
         .await
     }

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::LoadedCheckpoint;
 use crate::learning::checkpoint::store::{PendingCheckpoint, checkpoint_blob_id};
-use crate::learning::learner::{FederatedLearning, broken_failure};
+use crate::learning::learner::FederatedLearning;
 
 /// Maximum number of attempts to fetch a checkpoint.
 const FETCH_ATTEMPTS_MAX: u32 = 3;
@@ -53,7 +53,7 @@ impl FederatedLearning {
         let current = self.require_coordinator(from, &offer.run).await?;
         let ModelOffer { run, sha256, length, .. } = offer;
         let checkpoint = TrainingCheckpoint { sha256, length, done: 0 };
-        let content = checkpoint_blob_id(&checkpoint).map_err(broken_failure)?;
+        let content = checkpoint_blob_id(&checkpoint).map_err(Failure::broken)?;
         let answer = RpcReply::exported(&Serving { sha256: checkpoint.sha256.clone() });
         // The checkpoint is pending before it arrives, so that it is not removed before it is named.
         self.checkpoints.set_pending(PendingCheckpoint { run, checkpoint, write_time: None });
@@ -80,7 +80,7 @@ impl FederatedLearning {
         if let Some(found) = read().await? {
             return Ok(Some(found));
         }
-        let content = checkpoint_blob_id(checkpoint).map_err(broken_failure)?;
+        let content = checkpoint_blob_id(checkpoint).map_err(Failure::broken)?;
         let blob_store = self.checkpoints.blob_store();
         let mut tries = 1;
         // The nodes that have it may be unreachable for a moment, for example after the loss of a coordinator.
@@ -114,7 +114,7 @@ impl FederatedLearning {
                 found => Ok(found),
             }
         });
-        let read = read.await.map_err(broken_failure)?;
+        let read = read.await.map_err(Failure::broken)?;
         read.map_err(|error| Failure::new(error.kind(), error.to_string()))
     }
 }

@@ -68,10 +68,6 @@ pub(crate) struct ParticipantError {
     pub(crate) failure: Failure,
 }
 
-fn unavailable_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Unavailable, error.to_string())
-}
-
 fn timeout_failure() -> Failure {
     Failure::new(ErrorKind::Unavailable, "it did not answer in time")
 }
@@ -187,8 +183,7 @@ async fn connect_remote(
     domain: &DomainId,
     node: &NodeId,
 ) -> Result<ParticipantLink, Failure> {
-    let link =
-        learning.mesh.get_or_dial(node).await.map_err(|error| unavailable_failure(&error))?;
+    let link = learning.mesh.get_or_dial(node).await.map_err(Failure::unavailable)?;
     if link.peer().domain() != domain {
         return Err(Failure::new(ErrorKind::Refused, format!("{node} does not stand in {domain}")));
     }
@@ -250,12 +245,12 @@ fn round_to_proto(work: &RoundWork) -> LearnRound {
 
 async fn send_request(tx: &mut AnySender, ask: Ask) -> Result<(), Failure> {
     let sent = tx.send(&LearnAsk { format: SESSION_FORMAT, ask: Some(ask) }).await;
-    sent.map_err(|error| unavailable_failure(&error))
+    sent.map_err(Failure::unavailable)
 }
 
 async fn receive_reply(rx: &mut FrameReceiver) -> Result<Tell, Failure> {
-    let frame = rx.recv().await.map_err(|error| unavailable_failure(&error))?;
-    let frame = frame.ok_or_else(|| unavailable_failure(&"it ended the session"))?;
+    let frame = rx.recv().await.map_err(Failure::unavailable)?;
+    let frame = frame.ok_or_else(|| Failure::unavailable("it ended the session"))?;
     let reply = LearnTell::decode(frame).ok().filter(|reply| reply.format == SESSION_FORMAT);
     let reply = reply.and_then(|reply| reply.tell);
     reply.ok_or_else(|| Failure::new(ErrorKind::Refused, "its answer can't be read"))

@@ -12,7 +12,6 @@ use futures::future::try_join_all;
 
 use super::participant_client::{ParticipantClient, RoundWork, SessionSetup};
 use super::session::SessionError;
-use crate::learning::learner::broken_failure;
 use crate::learning::wire::model_to_chunks;
 use crate::learning::{
     FederatedLearning, MaskedUpdate, PrivacyTerms, RoundAttempt, SecureAggregator,
@@ -92,7 +91,7 @@ impl SessionParties {
                 let computed = learning.run_blocking(move |_| {
                     terms
                         .compute_update(&users, &work.round, &work.model, work.user_count)
-                        .map_err(broken_failure)
+                        .map_err(Failure::broken)
                 });
                 Ok(RoundSum::Exact(computed.await?))
             }

@@ -25,7 +25,7 @@ use crate::learning::checkpoint::LoadedCheckpoint;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::coordinator::participant_client::ParticipantError;
 use crate::learning::coordinator::privacy_budget::BudgetTracker;
-use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning, broken_failure};
+use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
 use crate::learning::{ItemNumbering, training_options};
 use crate::models::ModelFile;
 
@@ -221,10 +221,10 @@ impl RunCoordinator {
             let origin = ModelOrigin { terms: manifest.terms.clone(), blend };
             let dimensions = count_to_u32(model.dimensions());
             let file = ModelFile { origin, ..ModelFile::new((*numbering).clone(), model) };
-            let bytes = file.with_index().map_err(broken_failure)?.encode();
+            let bytes = file.with_index().map_err(Failure::broken)?.encode();
             let (sha256, length) = (sha256_of(&bytes).to_vec(), bytes.len() as u64);
             learning.models.expect_file(&manifest.run, &sha256);
-            learning.models.put(&sha256, &bytes).map_err(broken_failure)?;
+            learning.models.put(&sha256, &bytes).map_err(Failure::broken)?;
             Ok(ModelManifest { sha256, length, dimensions, ..manifest })
         });
         let manifest = written.await?;

@@ -12,7 +12,7 @@ use ring::rand::SystemRandom;
 
 use crate::control;
 use crate::learning::circles::terms_from_proto;
-use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId, broken_failure};
+use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId};
 use crate::learning::participant::contributor::{ContributorError, MaskedContributor};
 use crate::learning::participant::users::TrainingDataError;
 use crate::learning::{
@@ -147,7 +147,7 @@ impl Participant {
             let update = contributor.compute_update(at, &round, &model, people);
             (contributor, update)
         });
-        let (contributor, update) = computed.await.map_err(broken_failure)?;
+        let (contributor, update) = computed.await.map_err(Failure::broken)?;
         self.contributor = Some(contributor);
         self.check_law()?;
         Ok(update?)

@@ -11,7 +11,7 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::blobs::{BlobId, sha256_of};
-use crate::learning::learner::{FORMAT, FederatedLearning, broken_failure, draw_random_id};
+use crate::learning::learner::{FORMAT, FederatedLearning, draw_random_id};
 
 /// A status waits this long for a card from another node.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,12 +51,12 @@ impl FederatedLearning {
             let card = BlobId { sha256: sha256_of(&bytes), length: bytes.len() as u64 };
             learning.models.expect_file(&model.run, &card.sha256);
             let mut writer =
-                learning.models.card_store().open_writer(card).map_err(broken_failure)?;
+                learning.models.card_store().open_writer(card).map_err(Failure::broken)?;
             writer
                 .write(&bytes)
                 .and_then(|()| writer.finish())
                 .map(|()| card)
-                .map_err(broken_failure)
+                .map_err(Failure::broken)
         })
         .await
     }
@@ -68,7 +68,8 @@ impl FederatedLearning {
     ) -> Option<StoredModelCard> {
         let card = BlobId::from_parts(&model.card_sha256, model.card_length)?;
         let read = move |learning: &Self| {
-            let path = learning.models.card_store().find_verified(&card).map_err(broken_failure)?;
+            let path =
+                learning.models.card_store().find_verified(&card).map_err(Failure::broken)?;
             Ok(path.and_then(|path| {
                 StoredModelCard::decode(std::fs::read(path).ok()?.as_slice()).ok()
             }))

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{AdoptModel, LearningRun, ModelManifest, StopRun, WithdrawModel};
@@ -29,7 +30,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The number of failed reviews after which a domain gives a model up.
 const REVIEW_FAILURES_MAX: u32 = 60;
 /// The time for which a newly served model is compared with the one before.
-const WATCH_MS: i64 = 7 * 24 * 3_600_000;
+const WATCH_MS: i64 = 7 * DAY_MS;
 
 /// Background task that reviews, watches and withdraws the models of this node's domain, while the node leads it.
 pub async fn supervise_models(learning: Arc<FederatedLearning>) {

@@ -12,6 +12,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with,
 };
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
@@ -32,7 +33,6 @@ const CONCURRENT_USERS: usize = 64;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time of a request that is older than any choice or erasure of its user. The group lets those win.
 const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
-const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// Imports past events.
 pub struct ImportService {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ReplayRequest;
@@ -88,7 +89,7 @@ impl LawService {
     async fn replay_own_log(&self, request: &ReplayRequest) -> Result<v1::DraftEffect, Failure> {
         let deadline = Instant::now() + REPLAY_TIME_MAX;
         let mut comparison = self.compare_with_draft(&request.draft).await?;
-        let since = self.context.now().plus_ms(-i64::from(request.days) * 24 * 60 * 60 * 1000);
+        let since = self.context.now().plus_ms(-i64::from(request.days) * DAY_MS);
         let permit = Arc::clone(&self.replay_permit).acquire_owned().await;
         let dir = self.decisions_dir.clone();
         let replayed = self.offload.call(move || {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::HistoryPage;
@@ -18,7 +19,6 @@ use crate::blobs::sha256_of;
 use crate::users::read::EventReader;
 use crate::users::{CommandTime, EventKind, UserEvent, UserRecord};
 
-const DAY_MS: i64 = 24 * 3600 * 1000;
 const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";
 const TOO_OLD: &str = "some events are older than the law of the new home keeps them";

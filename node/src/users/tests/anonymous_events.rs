@@ -1,8 +1,8 @@
 //! Events that are counted without a link to the user, day by day.
 
-use super::*;
+use bailiwick_core::time::DAY_MS;
 
-const DAY: i64 = 86_400_000;
+use super::*;
 
 fn aggregate(
     replica: &mut UsersReplica,
@@ -37,7 +37,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     let salt = replica.reader().get(&UsersRowKind::Salt.row_key(0, &[])).unwrap().unwrap();
     let old_marks: Vec<_> = replica.all_rows().into_iter().map(|row| row.key).collect();
 
-    let tomorrow = NOW.plus_ms(DAY);
+    let tomorrow = NOW.plus_ms(DAY_MS);
     assert_eq!(aggregate(&mut replica, "alice", &like, tomorrow).unwrap().accepted, 1);
     let new_salt = replica.reader().get(&UsersRowKind::Salt.row_key(0, &[])).unwrap().unwrap();
     assert_ne!(salt, new_salt);
@@ -61,7 +61,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
 fn an_empty_command_ends_the_day_too() {
     let mut replica = UsersReplica::new();
     aggregate(&mut replica, "alice", &[test_event("1", "318", "like")], NOW).unwrap();
-    aggregate(&mut replica, "alice", &[], NOW.plus_ms(DAY)).unwrap();
+    aggregate(&mut replica, "alice", &[], NOW.plus_ms(DAY_MS)).unwrap();
     assert!(!kinds(&replica).contains(&UsersRowKind::Mark));
 }
 
@@ -98,7 +98,7 @@ fn an_aggregate_command_is_of_its_own_day() {
         .record_anonymous_events(&reader, &test_user_key("a"), &[], CountingPolicy::Counted, NOW)
         .unwrap();
     let mut command = UsersCommand::decode(unpin_bytes(command)).unwrap();
-    command.at_ms += DAY;
+    command.at_ms += DAY_MS;
     let outcome = CommandOutcome::decode(&replica.apply_raw(&command.encode_to_vec()));
     assert_eq!(outcome.unwrap_err().code, UsersRefusal::Malformed);
 }
@@ -106,7 +106,7 @@ fn an_aggregate_command_is_of_its_own_day() {
 /// Returns the number of tries until an event is counted. Both times are in milliseconds after midnight.
 fn tries(proposed_ms: i64, stamped_ms: i64) -> usize {
     let mut replica = UsersReplica::new();
-    let midnight = NOW.plus_ms(DAY);
+    let midnight = NOW.plus_ms(DAY_MS);
     let mut is_counted = |attempt: usize| {
         let (reader, alice) = (replica.reader(), test_user_key("alice"));
         let (like, counting) = ([test_event("1", "318", "like")], CountingPolicy::Counted);
