@@ -25,7 +25,6 @@ mod client_address;
 pub mod config;
 mod console;
 mod early_refusal;
-mod embedded;
 mod fairness;
 mod grpc_api;
 mod grpc_health;
@@ -56,8 +55,7 @@ pub use bootstrap::{RouterResources, StartError};
 pub use certificates::RouterCertificates;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use console::{ConsoleConfig, RawConsole};
-pub use embedded::{EmbeddedRouter, RouterParts};
-pub use state::Clock;
+pub use state::{Clock, RouterParts};
 pub use topology::NodeConnector;
 
 use client_address::ClientAddresses;
@@ -70,6 +68,9 @@ use state::RouterState;
 const ADMIN_CONNECTIONS_MAX: usize = 64;
 /// The time for which a browser remembers that it may send requests. Chromium remembers no longer than this.
 const CORS_MAX_AGE: Duration = Duration::from_secs(7200);
+
+/// Returns the reasons why a router is not ready.
+pub type ReadinessCheck = Box<dyn Fn() -> Vec<&'static str> + Send + Sync>;
 
 /// A running router.
 pub struct Router {
@@ -165,6 +166,16 @@ impl Router {
         }
         let public = serve::serve_port(public, public_routes, public_config, &tasks)?;
         Ok(Self { state, public, admin, tasks })
+    }
+
+    /// Starts a router's background work, and returns its HTTP API for a caller that brings the requests itself.
+    pub fn start_without_ports(
+        parts: RouterParts,
+        tasks: &TaskSupervisor,
+    ) -> (axum::Router, ReadinessCheck) {
+        let state = RouterState::new(parts, tasks.clone());
+        lease::start_background_tasks(&state, tasks);
+        (http_api::build_routes(&state), Box::new(move || state.unready_reasons()))
     }
 
     /// The address of the public port.

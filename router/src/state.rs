@@ -31,7 +31,7 @@ use crate::fairness::ClientStanding;
 use crate::metrics::RouterMetrics;
 use crate::peer_limit::PeerLimit;
 use crate::serve::peer_ip;
-use crate::topology::{ClusterView, ClusterViewCell};
+use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
 
 /// The retry delay after a rejection because of overload.
 pub(crate) const OVERLOADED_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -39,6 +39,24 @@ pub(crate) const OVERLOADED_RETRY_DELAY: Duration = Duration::from_millis(500);
 pub(crate) const UNAVAILABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The message for a request that gets no place at the nodes.
 pub(crate) const NO_ROOM: &str = "too many requests are under way";
+/// The most bytes of answers that wait for their clients.
+const UNREAD_BYTES_MAX: usize = 256 << 20;
+/// One peer may have this many bodies on their way at once, or an eighth of all if that is more.
+const PEER_BODIES_MIN: usize = 64;
+
+/// The parts of a router, except its ports.
+pub struct RouterParts {
+    /// The domain that this router's certificate names.
+    pub local_domain: DomainId,
+    /// Location, seed nodes and limits.
+    pub routing: RoutingConfig,
+    /// Verifies bearer tokens.
+    pub tokens: Arc<TokenVerifier>,
+    /// Opens channels to nodes.
+    pub connector: Box<dyn NodeConnector>,
+    /// The time of day.
+    pub clock: Clock,
+}
 
 /// The router's state, shared by all requests.
 pub(crate) struct RouterState {
@@ -95,6 +113,35 @@ impl From<Failure> for Rejection {
 }
 
 impl RouterState {
+    pub(crate) fn new(parts: RouterParts, tasks: TaskSupervisor) -> Arc<Self> {
+        let RouterParts { local_domain, routing, tokens, connector, clock } = parts;
+        let requests_max = routing.limits.concurrency_max;
+        let clients = ClientAddresses::new(&routing.trusted_proxies);
+        let peer_bodies_max = (requests_max / 8).max(PEER_BODIES_MIN);
+        Arc::new(Self {
+            cluster_view: ClusterViewCell::new(
+                connector,
+                local_domain.clone(),
+                routing.seeds.clone(),
+                routing.edge_urls.clone(),
+            ),
+            request_permits: Semaphore::new(requests_max),
+            dominant_permits: Semaphore::new(requests_max.div_ceil(16)),
+            list_limiter: AdaptiveLimiter::new(requests_max),
+            event_limiter: AdaptiveLimiter::new(requests_max),
+            arriving_bodies: PeerLimit::new(requests_max, peer_bodies_max, clients.clone()),
+            unread_bytes: PeerLimit::new(UNREAD_BYTES_MAX, UNREAD_BYTES_MAX / 4, clients.clone()),
+            clients,
+            metrics: RouterMetrics::new(),
+            draining: AtomicBool::new(false),
+            config: routing,
+            local_domain,
+            tokens,
+            clock,
+            tasks,
+        })
+    }
+
     /// Admits a request by its head alone, before its body is read. The request takes no permit yet, since its client
     /// may be slow to send the body.
     pub(crate) fn admit_request(

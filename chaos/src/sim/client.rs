@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::body::Body;
-use bailiwick_router::EmbeddedRouter;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use super::router::EmbeddedRouter;
 
 /// A response: its status and its body.
 #[derive(Debug, Clone)]

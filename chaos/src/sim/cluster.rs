@@ -19,7 +19,7 @@ use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig};
 use bailiwick_node::crypto::{SecretKey, keys};
 use bailiwick_node::learning::LearningSettings;
-use bailiwick_router::{EmbeddedRouter, NodeAddress, RouterLimits, RouterParts, RoutingConfig};
+use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
 use bailiwick_testkit::network::{LinkFaults, SimNetwork};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -29,6 +29,7 @@ use tokio::time::Instant;
 
 use super::SimError;
 use super::node::{BEGIN_MS, SimNode, SimNodeSetup};
+use super::router::EmbeddedRouter;
 use super::scenario::Scenario;
 use super::staff::first_keys;
 use super::tap::LeakDetector;

@@ -1,6 +1,7 @@
 //! The faults of a simulation, drawn by seed. Each fault begins, lasts a while and is repaired.
 
 mod damage;
+mod false_snapshot;
 mod forgeries;
 mod missed_members;
 mod network;

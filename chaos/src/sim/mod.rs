@@ -11,6 +11,7 @@ pub mod faults;
 pub mod history;
 pub mod node;
 pub mod observe;
+pub mod router;
 pub mod run;
 pub mod scenario;
 pub mod seeds;

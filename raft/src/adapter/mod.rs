@@ -1,7 +1,6 @@
 //! The adapters for openraft: its log, its state machine, its configuration, and the encodings of its messages.
 
 pub mod config;
-mod forgery;
 pub mod log_storage;
 pub mod membership_guard;
 pub mod message_target;

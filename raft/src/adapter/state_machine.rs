@@ -19,7 +19,7 @@ use super::snapshot_builder::GroupSnapshotBuilder;
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
 use crate::mutant::{Mutant, is_planted};
 use crate::snapshot::dir::{SnapshotDir, SnapshotReceiver};
-use crate::snapshot::{SnapshotFile, SnapshotRows};
+use crate::snapshot::{SnapshotFile, SnapshotRows, SnapshotWriter};
 use crate::store::error::StoreError;
 use crate::store::group::{AppliedUpdate, GroupStore, check_sums, update_hash_and_count};
 use crate::store::machine::{
@@ -170,6 +170,17 @@ impl GroupStateMachine {
             inspect(&row)?;
         }
         Ok(check_sums(&found, &announced)?)
+    }
+
+    /// Begins a snapshot file that announces `state`. It does not become this replica's current snapshot.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file can't be made.
+    pub fn create_snapshot_writer(
+        &self,
+        state: &AppliedState,
+    ) -> Result<SnapshotWriter, StoreError> {
+        SnapshotWriter::new(self.inner.snapshots.create_part()?, &self.inner.group, state)
     }
 
     /// Begins to receive a snapshot of `length` bytes from a peer.

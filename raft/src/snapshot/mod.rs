@@ -232,7 +232,7 @@ impl Iterator for SnapshotRows {
 }
 
 /// Writes a snapshot.
-pub(crate) struct SnapshotWriter {
+pub struct SnapshotWriter {
     out: BufWriter<PartFile>,
     hasher: Sha256,
     length: u64,
@@ -260,7 +260,11 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    pub(crate) fn push(&mut self, row: &KeyValue) -> Result<(), StoreError> {
+    /// Appends a row.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file can't be written.
+    pub fn push(&mut self, row: &KeyValue) -> Result<(), StoreError> {
         self.write(&encode_length(&row.key))?;
         self.write(&encode_length(&row.value))?;
         self.write(&row.key)?;
@@ -268,7 +272,10 @@ impl SnapshotWriter {
     }
 
     /// Ends the file and makes it durable under its present name.
-    pub(crate) fn finish(mut self) -> Result<SnapshotFile, StoreError> {
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file can't be written.
+    pub fn finish(mut self) -> Result<SnapshotFile, StoreError> {
         self.write(&0_u32.to_le_bytes())?;
         let sha256: [u8; 32] = self.hasher.finalize_reset().into();
         self.write(&sha256)?;

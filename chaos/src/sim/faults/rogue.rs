@@ -25,6 +25,7 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 
+use super::false_snapshot::forge_snapshot;
 use super::forgeries::{
     FORGED_ITEM, false_statement, loggable_commands, takeover_pack, unloggable_commands,
 };
@@ -219,9 +220,8 @@ impl RogueAttack<'_> {
             self.expect_refusal(kind, client.append_entries(append, call_option())).await?;
             let transfer = TransferLeaderRequest::new(vote, id, None);
             self.expect_refusal(kind, client.transfer_leader(transfer, call_option())).await?;
-            let snapshot =
-                self.cluster.find_group(sender, group)?.state_machine().forge_snapshot(|_| {});
-            let snapshot = snapshot.map_err(SimError::from_error)?;
+            let replica = self.cluster.find_group(sender, group)?;
+            let snapshot = forge_snapshot(&replica, |_| {}).map_err(SimError::from_error)?;
             self.expect_refusal(
                 kind,
                 client.full_snapshot(vote, snapshot, std::future::pending(), call_option()),
@@ -262,10 +262,7 @@ impl RogueAttack<'_> {
     /// Sends an empty catalog, as a leader would that has a certificate and lacks its domain's key.
     async fn send_catalog_without_key(&self) -> Result<(), SimError> {
         let leading = self.cluster.find_group(ROGUE, &GroupId::Catalog(0))?;
-        let snapshot = leading
-            .state_machine()
-            .forge_snapshot(BTreeMap::clear)
-            .map_err(SimError::from_error)?;
+        let snapshot = forge_snapshot(&leading, BTreeMap::clear).map_err(SimError::from_error)?;
         let signer = DomainSigner::new(
             "us".parse().map_err(SimError::from_error)?,
             SigningKey::from_seed(&[9; 32]),
@@ -285,8 +282,7 @@ impl RogueAttack<'_> {
         edit: impl FnOnce(&mut BTreeMap<Bytes, Bytes>),
     ) -> Result<(), SimError> {
         let leading = self.cluster.find_group(ROGUE, &GroupId::Control)?;
-        let snapshot =
-            leading.state_machine().forge_snapshot(edit).map_err(SimError::from_error)?;
+        let snapshot = forge_snapshot(&leading, edit).map_err(SimError::from_error)?;
         let mut client = self.connect(ROGUE, &GroupId::Control).await?;
         let sent = client.full_snapshot(
             present_vote(&leading),
