@@ -13,10 +13,11 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_proto::address::HostAddress;
+use network::IpNetwork;
 
 use crate::console::ConsoleConfig;
-use crate::network::IpNetwork;
 
+pub mod network;
 mod raw;
 
 pub use raw::{RawConfig, RawLimits, RawNode, RawTls};

@@ -2,117 +2,25 @@
 //!
 //! Most endpoints only [forward](RouterState::forward) their request to a node.
 
-mod export;
-
 use std::sync::Arc;
 
-use axum::body::Body;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::Consent;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
-use bailiwick_proto::routes::Operation;
 use bailiwick_proto::{v1, validate};
-use http::header::LOCATION;
-use http::{HeaderValue, Response, StatusCode};
 use prost::Message;
 
-use crate::admitted_request::AdmittedRequest;
-use crate::http_api::HttpInput;
-use crate::http_response::{HttpFailure, to_json_response};
-use crate::lease::{LEASE_TIMEOUT, renew_lease};
+use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::VariantLabels;
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
+use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
-type HandlerResult<T> = Result<T, Failure>;
-type HttpResult = Result<Response<Body>, HttpFailure>;
+pub(crate) type HandlerResult<T> = Result<T, Failure>;
 
 impl RouterState {
-    /// Answers an HTTP request. Uploads have a handler of their own, since their body is a stream.
-    pub(crate) async fn answer_http(
-        self: &Arc<Self>,
-        admitted: &AdmittedRequest,
-        input: HttpInput,
-    ) -> HttpResult {
-        /// Forwards a request and returns the node's answer, which is of type `$answer`, as JSON.
-        macro_rules! forward {
-            (body $request:ident => $answer:ident) => {
-                forward!(input.parse_body::<v1::$request>()? => $answer)
-            };
-            ($request:expr => $answer:ident) => {
-                to_json_response(&self.forward::<_, v1::$answer>(admitted, &$request).await?)
-            };
-        }
-        let revision = || input.query.get_text("revision");
-        match admitted.operation {
-            Operation::Recommend => {
-                to_json_response(&self.recommend(admitted, &input.parse_body()?).await?)
-            }
-            Operation::RecordEvents => self.record_json_events(admitted, &input).await,
-            Operation::GetConsent => {
-                forward!(v1::GetConsentRequest { revision: revision() } => Consent)
-            }
-            Operation::PutConsent => {
-                let request: v1::PutConsentRequest = input.parse_body()?;
-                check_guardian(admitted, &request).map_err(name_guardian_scope)?;
-                forward!(request => Consent)
-            }
-            Operation::GetInterests => {
-                forward!(v1::GetInterestsRequest { revision: revision() } => Interests)
-            }
-            Operation::PutInterests => forward!(body PutInterestsRequest => Interests),
-            Operation::Export | Operation::ExportLocal => self.stream_export(admitted, input).await,
-            Operation::Erase => {
-                build_erasure_response(&self.forward(admitted, &v1::EraseRequest {}).await?)
-            }
-            Operation::GetErasure => {
-                forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
-            }
-            Operation::MoveHome => forward!(body MoveRequest => MoveResponse),
-            Operation::ResizeVectors => {
-                forward!(body ResizeVectorsRequest => ResizeVectorsResponse)
-            }
-            Operation::ResolveHomes => forward!(body ResolveHomesRequest => ResolveHomesResponse),
-            Operation::PatchItem => forward!(parse_item_patch(input)? => PatchItemResponse),
-            Operation::PutItems | Operation::ImportEvents => {
-                Err(Failure::new(ErrorKind::Broken, "an upload without lines").into())
-            }
-            Operation::GetItem => {
-                forward!(v1::GetItemRequest { item: input.path_parameter? } => Item)
-            }
-            Operation::DeleteItem => {
-                forward!(v1::DeleteItemRequest { item: input.path_parameter? } => DeleteItemResponse)
-            }
-            Operation::ListPolicies => to_json_response(&self.list_policies().await?),
-            Operation::GetPolicy => {
-                to_json_response(&self.get_policy(&parse_pack_query(input)?).await?)
-            }
-            Operation::LawStatus => forward!(v1::LawStatusRequest {} => LawStatus),
-            Operation::LawLog => {
-                forward!(v1::LawLogRequest { after: input.query.get_number("after")? } => LawLog)
-            }
-            Operation::CreateDraft => forward!(body SignedRequest => PolicyDraft),
-            Operation::GetDraft => {
-                forward!(v1::GetDraftRequest { id: input.path_parameter? } => PolicyDraft)
-            }
-            Operation::DraftEffect => forward!(parse_effect_query(input)? => DraftEffect),
-            Operation::SubmitDraft
-            | Operation::ApproveDraft
-            | Operation::ActivateDraft
-            | Operation::DiscardDraft => forward!(parse_draft_step(input)? => PolicyDraft),
-            Operation::Suspend => forward!(body SignedRequest => PolicySuspension),
-            Operation::ChangeKey => forward!(body SignedRequest => PolicyKey),
-            Operation::ClusterStatus => forward!(v1::ClusterStatusRequest {} => ClusterStatus),
-            Operation::StartLearning => forward!(body StartLearningRequest => LearningStatus),
-            Operation::LearningStatus => forward!(v1::LearningStatusRequest {} => LearningStatus),
-            Operation::RollBackModel => forward!(body RollBackModelRequest => LearningStatus),
-            Operation::ReleaseModel => forward!(body ReleaseModelRequest => LearningStatus),
-            Operation::Echo => forward!(body EchoRequest => EchoResponse),
-        }
-    }
-
     /// Checks a request and sends it to the nodes of its route.
     pub(crate) async fn forward<R: CheckedRequest, T: Message + Default>(
         &self,
@@ -122,17 +30,6 @@ impl RouterState {
         request.check()?;
         let messages = vec![request.encode_to_vec().into()];
         self.call_nodes(admitted, messages, request.version_needed()).await
-    }
-
-    async fn record_json_events(
-        &self,
-        admitted: &AdmittedRequest,
-        input: &HttpInput,
-    ) -> HttpResult {
-        let batch = validate::JsonEvents::recover(input.parse_body(), &input.body)?;
-        let mut response = self.forward(admitted, &batch.request).await?;
-        batch.restore_errors(&mut response);
-        build_events_response(&response)
     }
 
     pub(crate) async fn recommend(
@@ -200,47 +97,8 @@ impl RouterState {
     }
 }
 
-fn parse_pack_query(input: HttpInput) -> HandlerResult<v1::GetPolicyRequest> {
-    let version = input.query.get_number("version")?;
-    Ok(v1::GetPolicyRequest { pack: input.path_parameter?, version })
-}
-
-fn parse_effect_query(input: HttpInput) -> HandlerResult<v1::DraftEffectRequest> {
-    let days = input.query.get_number("days")?;
-    Ok(v1::DraftEffectRequest { id: input.path_parameter?, days })
-}
-
-fn parse_draft_step(input: HttpInput) -> HandlerResult<v1::SignedRequest> {
-    let body = input.parse_body()?;
-    Ok(v1::SignedRequest { id: Some(input.path_parameter?), ..body })
-}
-
-fn parse_item_patch(input: HttpInput) -> HandlerResult<v1::PatchItemRequest> {
-    let body = input.parse_body()?;
-    Ok(v1::PatchItemRequest { item: input.path_parameter?, ..body })
-}
-
-/// Answers 202 for events that are buffered until their Raft group is available.
-fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
-    let mut response = to_json_response(answer)?;
-    if answer.stored.starts_with("buffer@") {
-        *response.status_mut() = StatusCode::ACCEPTED;
-    }
-    Ok(response)
-}
-
-/// Answers 202, since the erasure continues in the background, and names the path of its progress.
-fn build_erasure_response(receipt: &v1::ErasureReceipt) -> HttpResult {
-    let mut response = to_json_response(receipt)?;
-    *response.status_mut() = StatusCode::ACCEPTED;
-    if let Ok(place) = HeaderValue::from_str(&format!("/v1/erasures/{}", receipt.id)) {
-        response.headers_mut().insert(LOCATION, place);
-    }
-    Ok(response)
-}
-
 /// Checks that a guardian's token gives parental consent. A child can't give it.
-fn check_guardian(
+pub(crate) fn check_guardian(
     admitted: &AdmittedRequest,
     request: &v1::PutConsentRequest,
 ) -> HandlerResult<()> {
@@ -256,10 +114,6 @@ fn check_guardian(
             Err(Failure::new(ErrorKind::Refused, words))
         }
     }
-}
-
-fn name_guardian_scope(failure: Failure) -> HttpFailure {
-    HttpFailure::from(failure).with_needed_scope(Some(TokenScope::Guardian))
 }
 
 fn summarize_pack(pack: &LoadedPack) -> v1::PolicySummary {

@@ -18,49 +18,35 @@ use prometheus_client::metrics::gauge::Gauge;
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 
 mod admission;
-mod admitted_request;
 mod bootstrap;
 mod certificates;
-mod client_address;
 pub mod config;
 mod console;
-mod early_refusal;
-mod fairness;
-mod grpc_api;
-mod grpc_health;
-mod grpc_law;
+mod grpc;
 mod handlers;
-mod health;
-mod http_api;
-mod http_response;
-mod lease;
+mod http;
 mod metrics;
-pub mod network;
-mod node_client;
-pub mod openapi;
-pub mod pages;
-mod peer_limit;
 mod request_body;
 mod serve;
 mod span;
 mod state;
 mod topology;
-mod unread_answers;
 mod upload;
 mod upstream;
-mod waiting_line;
 
 pub use bailiwick_proto::routes::Operation;
 pub use bootstrap::{RouterResources, StartError};
 pub use certificates::RouterCertificates;
+pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use console::{ConsoleConfig, RawConsole};
+pub use http::{openapi, pages};
 pub use state::{Clock, RouterParts};
 pub use topology::NodeConnector;
 
-use client_address::ClientAddresses;
-use early_refusal::EarlyRefusal;
-use peer_limit::PeerLimit;
+use admission::client_address::ClientAddresses;
+use admission::peer_limit::PeerLimit;
+use http::early_refusal::EarlyRefusal;
 use serve::{ListenerConfig, ListeningPort, PortRoutes};
 use state::RouterState;
 
@@ -117,9 +103,9 @@ impl Router {
             RouterParts { local_domain, routing, tokens, connector, clock },
             tasks.clone(),
         );
-        let grpc = grpc_api::build_routes(&state)
+        let grpc = grpc::api::build_routes(&state)
             .map_err(|error| StartError::Reflection(error.to_string()))?;
-        let api = http_api::build_routes(&state).layer(build_cors_layer());
+        let api = http::api::build_routes(&state).layer(build_cors_layer());
         // Without `with_state`, axum would build each handler and its layers anew for every request.
         let public_routes = PortRoutes {
             http: pages::build_routes(shop).merge(api).with_state(()),
@@ -157,10 +143,10 @@ impl Router {
             ..public_config.clone()
         };
         let console = console.map(|config| console::build_routes(config, &state));
-        let http = http_api::build_admin_routes(&state).merge(console.unwrap_or_default());
+        let http = http::api::build_admin_routes(&state).merge(console.unwrap_or_default());
         let admin_routes = PortRoutes { http, grpc: None, early_refusal: None };
         let admin = serve::serve_port(admin, admin_routes, admin_config, &tasks)?;
-        lease::start_background_tasks(&state, &tasks);
+        upstream::lease::start_background_tasks(&state, &tasks);
         if let Some(certificates) = certificates {
             certificates.start_tasks(Arc::clone(&state), &tasks);
         }
@@ -174,8 +160,8 @@ impl Router {
         tasks: &TaskSupervisor,
     ) -> (axum::Router, ReadinessCheck) {
         let state = RouterState::new(parts, tasks.clone());
-        lease::start_background_tasks(&state, tasks);
-        (http_api::build_routes(&state), Box::new(move || state.unready_reasons()))
+        upstream::lease::start_background_tasks(&state, tasks);
+        (http::api::build_routes(&state), Box::new(move || state.unready_reasons()))
     }
 
     /// The address of the public port.

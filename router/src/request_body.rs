@@ -15,7 +15,7 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use tokio::time::timeout;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::peer_limit::PeerPermit;
+use crate::admission::peer_limit::PeerPermit;
 use crate::state::{OVERLOADED_RETRY_DELAY, RouterState};
 
 /// The reason why a body was not read.

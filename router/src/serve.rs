@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use axum::body::Body;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::supervisor::TaskHandle;
 use http::header::CONTENT_TYPE;
-use http::{Extensions, Request, Response, Uri};
+use http::{Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -30,26 +30,17 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use crate::client_address::ClientAddresses;
-use crate::early_refusal::EarlyRefusal;
-use crate::fairness::{ClientFairness, ClientStanding};
-use crate::peer_limit::PeerLimit;
-use crate::unread_answers::UnreadAnswers;
+use crate::admission::client_address::{ClientAddresses, PeerAddress};
+use crate::admission::fairness::{ClientFairness, ClientStanding};
+use crate::admission::peer_limit::PeerLimit;
+use crate::admission::unread_answers::UnreadAnswers;
+use crate::http::early_refusal::EarlyRefusal;
 
 const HEADERS_BYTES_MAX: u32 = 32 << 10;
 const STREAMS_MAX: u32 = 256;
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// The pause after a failed accept. Most likely there are no file descriptors left, and retrying at once would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The address of the peer. It is kept in request extensions only, and must never be logged.
-#[derive(Debug, Clone, Copy)]
-struct PeerAddress(SocketAddr);
-
-/// The peer's IP address, if it is known. A router without ports does not know it.
-pub(crate) fn peer_ip(extensions: &Extensions) -> Option<IpAddr> {
-    extensions.get::<PeerAddress>().map(|peer| peer.0.ip())
-}
 
 /// The HTTP and gRPC routes of one port.
 pub(crate) struct PortRoutes {

@@ -10,7 +10,7 @@ use bailiwick_proto::routes::Operation;
 use tracing::Span;
 use tracing::field::Empty;
 
-use crate::admitted_request::AdmittedRequest;
+use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::{OperationLabels, RequestLabels};
 use crate::state::RouterState;
 

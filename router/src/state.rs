@@ -23,14 +23,13 @@ use http::request::Parts;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
-use crate::admission::{AdaptiveLimiter, AdmissionPermit};
-use crate::admitted_request::{self, AdmittedRequest};
-use crate::client_address::ClientAddresses;
+use crate::admission::admitted_request::{self, AdmittedRequest};
+use crate::admission::client_address::{ClientAddresses, peer_ip};
+use crate::admission::fairness::ClientStanding;
+use crate::admission::limiter::{AdaptiveLimiter, AdmissionPermit};
+use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
-use crate::fairness::ClientStanding;
 use crate::metrics::RouterMetrics;
-use crate::peer_limit::PeerLimit;
-use crate::serve::peer_ip;
 use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
 
 /// The retry delay after a rejection because of overload.

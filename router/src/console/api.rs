@@ -74,7 +74,7 @@ impl StaffCaller {
     pub(super) async fn fetch_view(&self) -> Result<StaffView, ConsoleError> {
         let status = self.fetch("status").await?;
         // The router's law can be a second old. A person must see the change that the status calls active.
-        crate::lease::renew_lease(&self.console.router).await;
+        crate::upstream::lease::renew_lease(&self.console.router).await;
         Ok(StaffView { law: self.console.read_law()?, status, login: self.login.clone() })
     }
 

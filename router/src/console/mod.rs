@@ -54,7 +54,7 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
     let console = Arc::new(Console {
         config,
         router: Arc::clone(router),
-        api: crate::http_api::build_routes(router),
+        api: crate::http::api::build_routes(router),
         sessions: SessionStore::default(),
         links: SessionStore::default(),
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
@@ -79,7 +79,7 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
     if console.config.has_public_page {
         routes = routes.merge(public_pages::build_routes());
     }
-    crate::pages::build_site(routes.with_state(console))
+    crate::http::pages::build_site(routes.with_state(console))
 }
 
 impl Console {

@@ -13,7 +13,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::Operation;
-use crate::grpc_api::HOME_EDGE;
+use crate::grpc::api::HOME_EDGE;
 use crate::tests::fake_node::{Rig, rig};
 
 fn asked<T>(rig: &Rig, (home, scopes): (&str, &str), message: T) -> Request<T> {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use bailiwick_core::policy::HomeStatus;
 use bailiwick_core::routing::RouteTarget;
 
-use crate::early_refusal::EarlyRefusal;
-use crate::fairness::ClientStanding;
+use crate::admission::fairness::ClientStanding;
+use crate::http::early_refusal::EarlyRefusal;
 use crate::tests::fake_node::rig;
-use crate::upstream::pick_nodes;
+use crate::upstream::calls::pick_nodes;
 
 #[tokio::test]
 async fn a_request_gets_the_next_free_place_unless_its_client_dominates() {

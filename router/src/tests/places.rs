@@ -144,7 +144,7 @@ async fn a_node_without_a_lease_does_not_keep_others_from_granting_one() {
     let rig = rig("eu", "EU-DE").await;
     rig.domain("eu").for_each(|node| node.set(Script::NoLease));
     tokio::time::sleep(Duration::from_millis(600)).await;
-    crate::lease::renew_lease(&rig.router.state).await;
+    crate::upstream::lease::renew_lease(&rig.router.state).await;
     let view = rig.router.state.cluster_view.current();
     let left = view.lease_left(tokio::time::Instant::now()).unwrap();
     assert!(left > Duration::from_millis(2700), "{left:?} of 3 s are left");

@@ -14,7 +14,7 @@ use prost::Message as _;
 pub(crate) use self::lines::LineSplitter;
 use self::lines::UploadLine;
 pub(crate) use self::reports::{ItemReport, UploadReport};
-use crate::admitted_request::AdmittedRequest;
+use crate::admission::admitted_request::AdmittedRequest;
 use crate::state::RouterState;
 
 /// The size at which a batch is sent, so that it fits in one message to a node.

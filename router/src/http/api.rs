@@ -22,14 +22,14 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tracing::Instrument as _;
 
-use crate::admitted_request::AdmittedRequest;
-use crate::fairness::mark_node_answer;
-use crate::http_response::{
+use super::openapi;
+use super::response::{
     HttpFailure, build_json_response, build_redirect_response, to_json_response,
 };
-use crate::openapi;
+use crate::admission::admitted_request::AdmittedRequest;
+use crate::admission::client_address::peer_ip;
+use crate::admission::fairness::mark_node_answer;
 use crate::request_body::{BodyError, decompress_body};
-use crate::serve::peer_ip;
 use crate::span::RequestGuard;
 use crate::state::{Rejection, RouterState};
 use crate::upload::{BatchedUpload, ItemReport, LineSplitter, UploadReport};

@@ -13,9 +13,9 @@ use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
 use super::HttpResult;
-use crate::admitted_request::AdmittedRequest;
-use crate::http_api::HttpInput;
-use crate::http_response::to_json_response;
+use crate::admission::admitted_request::AdmittedRequest;
+use crate::http::api::HttpInput;
+use crate::http::response::to_json_response;
 use crate::state::RouterState;
 
 const EVENTS_PER_CHUNK: usize = 1000;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::client_address::{ClientAddress, ClientAddresses};
+use super::client_address::{ClientAddress, ClientAddresses};
 
 /// A limit for all peers together, and a lower one for each address.
 pub(crate) struct PeerLimit {

@@ -17,10 +17,10 @@ use rand::Rng as _;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::admitted_request::AdmittedRequest;
+use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::{CallLabels, CallOutcome};
-use crate::node_client::{is_from_service, is_provably_unsent};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY, unreachable_failure};
+use crate::topology::node_client::{is_from_service, is_provably_unsent};
 use crate::topology::{ClusterView, UpstreamNode};
 
 /// The most nodes that one request calls in one domain.
@@ -289,7 +289,7 @@ mod tests {
     use tonic::transport::Endpoint;
 
     use super::*;
-    use crate::node_client::NodeClient;
+    use crate::topology::node_client::NodeClient;
 
     const PING_INTERVAL: Duration = Duration::from_millis(100);
     /// The first frame of an HTTP/2 server: settings without a value.

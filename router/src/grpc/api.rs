@@ -28,11 +28,11 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 use tracing::Instrument as _;
 
-use crate::admitted_request::AdmittedRequest;
-use crate::fairness::mark_node_answer;
-use crate::grpc_health::ReadinessService;
+use super::health::ReadinessService;
+use crate::admission::admitted_request::AdmittedRequest;
+use crate::admission::client_address::peer_ip;
+use crate::admission::fairness::mark_node_answer;
 use crate::request_body::BodyError;
-use crate::serve::peer_ip;
 use crate::span::RequestGuard;
 use crate::state::{Rejection, RouterState};
 use crate::upload::{BatchedUpload, ItemReport, UploadReport};

@@ -12,7 +12,7 @@ use http::Response;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::client_address::ClientAddress;
+use super::client_address::ClientAddress;
 
 /// A client dominates if it is this many requests ahead of all others together.
 const LEAD_MIN: u32 = 64;
@@ -107,7 +107,7 @@ impl ClientFairness {
 mod tests {
     use super::ClientStanding::{Dominant, Equal, Outnumbered};
     use super::*;
-    use crate::client_address::ClientAddresses;
+    use crate::admission::client_address::ClientAddresses;
 
     #[tokio::test(start_paused = true)]
     async fn a_client_dominates_only_while_others_ask_and_a_proxy_never() {

@@ -17,7 +17,7 @@ use hyper::body::{Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::peer_limit::{PeerLimit, PeerPermit};
+use super::peer_limit::{PeerLimit, PeerPermit};
 
 /// The bytes that a client must take within each write timeout. With 30 s that is 9 KB/s.
 const BYTES_PER_TIMEOUT: usize = 256 << 10;
@@ -123,7 +123,7 @@ impl hyper::body::Body for TrackedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client_address::ClientAddresses;
+    use crate::admission::client_address::ClientAddresses;
 
     const TIMEOUT: Duration = Duration::from_millis(40);
 

@@ -17,8 +17,8 @@ use http::{HeaderMap, HeaderName};
 use rand::Rng as _;
 use tokio::time::Instant;
 
+use super::fairness::ClientStanding;
 use crate::config::{RoutingConfig, TIMEOUT_MAX};
-use crate::fairness::ClientStanding;
 
 const GPC: HeaderName = HeaderName::from_static("sec-gpc");
 const JURISDICTION: HeaderName = HeaderName::from_static("x-client-jurisdiction");

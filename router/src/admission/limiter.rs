@@ -16,8 +16,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::fairness::ClientStanding;
-use crate::waiting_line::WaitingLine;
+use super::fairness::ClientStanding;
+use super::waiting_line::WaitingLine;
 
 /// The fewest answers in a window. A window also lasts at least [`WINDOW_DURATION_MIN`].
 const WINDOW_SAMPLES_MIN: usize = 50;

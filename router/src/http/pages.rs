@@ -9,8 +9,8 @@ use bytes::Bytes;
 use http::HeaderValue;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
-use crate::http_response::HttpFailure;
-use crate::openapi;
+use super::openapi;
+use super::response::HttpFailure;
 
 /// Builds the routes of all pages. They stay outside the CORS layer, so that no other site can read them.
 pub(crate) fn build_routes(shop: Option<Router>) -> Router {

@@ -1,5 +1,8 @@
 //! The router's view of the cluster: packs, nodes and the URLs of other routers. The packs are valid for a lease.
 
+mod health;
+pub(crate) mod node_client;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +17,8 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::config::{NodeAddress, is_base_url};
-use crate::health::NodeHealth;
-use crate::node_client::NodeClient;
+use health::NodeHealth;
+use node_client::NodeClient;
 
 /// The most cached laws, one per pair of jurisdictions and date. A router sees few of them.
 const CACHED_POLICIES_MAX: usize = 1024;
@@ -415,7 +418,7 @@ mod tests {
     async fn a_foreign_node_does_not_move_the_home_of_a_place() {
         let cluster_view = open_view(&topology_node("eu-1", "127.0.0.1:1"));
         let home_after = |domain: &str, version| {
-            let pack = include_str!("../../deploy/policies/EU.toml");
+            let pack = include_str!("../../../deploy/policies/EU.toml");
             let packs = vec![pack.replace("domain = \"eu\"", &format!("domain = \"{domain}\""))];
             let topology =
                 edge::Topology { version, packs, lease_ms: 60_000, ..Default::default() };

@@ -1,10 +1,12 @@
 //! Tells clients apart by their addresses, so that no client can use up a limit alone.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use crate::network::IpNetwork;
+use http::Extensions;
+
+use crate::config::network::IpNetwork;
 
 /// The bits of an IPv6 address that name a network. A client usually owns all addresses of its network.
 const IPV6_NETWORK_BITS: u32 = 64;
@@ -46,6 +48,15 @@ impl ClientAddresses {
             }
         }))
     }
+}
+
+/// The address of the peer. It is kept in request extensions only, and must never be logged.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PeerAddress(pub(crate) SocketAddr);
+
+/// The peer's IP address, if it is known. A router without ports does not know it.
+pub(crate) fn peer_ip(extensions: &Extensions) -> Option<IpAddr> {
+    extensions.get::<PeerAddress>().map(|peer| peer.0.ip())
 }
 
 #[cfg(test)]

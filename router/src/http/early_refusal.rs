@@ -13,9 +13,9 @@ use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS};
 use http::request::Parts;
 use http::{HeaderValue, Response};
 
-use crate::fairness::ClientStanding;
-use crate::http_api::has_small_body;
-use crate::http_response::HttpFailure;
+use super::api::has_small_body;
+use super::response::HttpFailure;
+use crate::admission::fairness::ClientStanding;
 use crate::span::RequestGuard;
 use crate::state::{NO_ROOM, RouterState, overload_failure};
 

@@ -1,0 +1,11 @@
+//! Admission: the facts in a request's head, and the limits that decide whether the request may go on.
+//!
+//! [`crate::state::RouterState`] holds the limits and applies them.
+
+pub(crate) mod admitted_request;
+pub(crate) mod client_address;
+pub(crate) mod fairness;
+pub(crate) mod limiter;
+pub(crate) mod peer_limit;
+pub(crate) mod unread_answers;
+mod waiting_line;

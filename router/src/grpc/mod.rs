@@ -1,0 +1,5 @@
+//! The gRPC and gRPC-Web API.
+
+pub(crate) mod api;
+mod health;
+mod law;
