@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::wire;
+use crate::link::wire;
 
 /// Decodes the bytes as the header of a stream, and as a failure that a peer sent.
 pub fn decode_frames(bytes: &[u8]) {

@@ -15,7 +15,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::TlsCredentials;
 use crate::certificates::ConnectionGuard;
-use crate::identity::{ExpectedPeer, ProcessIdentity};
+use crate::certificates::identity::{ExpectedPeer, ProcessIdentity};
 use crate::tls::{ALPN_PEER, PeerVerifier, SERVER_NAME};
 use crate::transport::{
     BidiStream, Disconnect, Frame, FrameKind, FrameSink, FrameSource, Incoming, PeerConnection,

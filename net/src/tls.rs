@@ -22,8 +22,10 @@ use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVeri
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use self::rustls_verifier::RustlsVerifier;
+use crate::certificates::identity::{
+    ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity,
+};
 use crate::certificates::{CertificateDetails, ConnectionGuard, OpenConnections, is_chain_ended};
-use crate::identity::{ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity};
 use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::{SharedTrust, TlsCredentials, TrustBundle};
 

@@ -11,7 +11,7 @@ use bailiwick_proto::edge::Revocation;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use crate::identity::{ExpectedPeer, ProcessIdentity};
+use crate::certificates::identity::{ExpectedPeer, ProcessIdentity};
 
 /// The reason why a connection or stream ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

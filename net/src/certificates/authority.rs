@@ -16,9 +16,9 @@ use x509_parser::prelude::FromDer as _;
 
 use super::CertificateDetails;
 use super::credentials::read_private_key;
+use super::pki::{CA_FILE, CA_KEY_FILE, PkiError, creation_error};
+use super::trust::read_ca;
 use crate::ProcessIdentity;
-use crate::pki::{CA_FILE, CA_KEY_FILE, PkiError, creation_error};
-use crate::trust::read_ca;
 
 /// Clocks differ between machines, so a certificate is valid from this long before it was made.
 pub(crate) const BACKDATING_MS: i64 = 60 * 60 * 1000;

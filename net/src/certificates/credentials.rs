@@ -18,8 +18,8 @@ use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
 use super::CertificateDetails;
+use super::trust::{CERTIFICATE_FILE, KEY_FILE, chain_to_pem, der_to_pem, read_certificates};
 use crate::ProcessIdentity;
-use crate::trust::{CERTIFICATE_FILE, KEY_FILE, chain_to_pem, der_to_pem, read_certificates};
 
 const MEND: &str = "issue it again with `bailiwick pki issue`, or join with a new invitation";
 

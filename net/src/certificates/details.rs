@@ -8,8 +8,8 @@ use bailiwick_proto::edge::Revocation;
 use ring::digest::{SHA256, digest};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::trust::read_certificates;
 use crate::ProcessIdentity;
-use crate::trust::read_certificates;
 
 /// The key and the dates of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]

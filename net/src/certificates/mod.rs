@@ -1,4 +1,4 @@
-//! The life of certificates: who signs them, how a running process takes new ones, and how they are revoked.
+//! Certificates: the identity that they prove, the roots that are trusted, and their signing, renewal and revocation.
 //!
 //! ```text
 //! root key (with the operator) ─ signs ─> operators, invitations, long-lived certificates
@@ -9,10 +9,13 @@ mod authority;
 mod credentials;
 mod details;
 mod file_stamps;
+pub mod identity;
 mod open_connections;
+pub mod pki;
 mod process;
 #[cfg(test)]
 mod tests;
+pub mod trust;
 
 pub use authority::{CertificateAuthority, NewKey, is_possession_proven};
 pub use credentials::{CertificateCell, TlsCredentials, read_credentials, write_credentials};

@@ -8,9 +8,9 @@ use bailiwick_base::clock::system_clock;
 use bailiwick_core::time::DAY;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 
+use super::pki::{self, CertificateLifetimes};
 use super::process::is_due;
 use super::*;
-use crate::pki::{self, CertificateLifetimes};
 use crate::tls::PeerVerifier;
 use crate::{ProcessIdentity, TrustBundle};
 

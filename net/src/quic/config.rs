@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::identity::{ExpectedPeer, ProcessRole};
+use crate::certificates::identity::{ExpectedPeer, ProcessRole};
 use crate::mesh::MeshConfig;
 
 /// The settings of the QUIC transport.

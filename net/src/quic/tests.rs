@@ -1,8 +1,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::pki::{self, CertificateLifetimes};
-use crate::trust::TrustBundle;
+use crate::certificates::pki::{self, CertificateLifetimes};
+use crate::certificates::trust::TrustBundle;
 
 /// Starts the transport of the node `name` on a free port of this machine.
 fn bind(dir: &Path, name: &str, config: &QuicConfig) -> QuicTransport {

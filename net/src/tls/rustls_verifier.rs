@@ -13,7 +13,7 @@ use rustls::{
 };
 
 use super::{PeerRefusal, PeerTlsRole, PeerVerifier};
-use crate::identity::ExpectedPeer;
+use crate::certificates::identity::ExpectedPeer;
 
 /// Prints a refusal's message in `Debug` too, because rustls shows the reason with `Debug`.
 struct DisplayAsDebug(PeerRefusal);

@@ -20,12 +20,12 @@ use bailiwick_core::time::DAY;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use zeroize::Zeroizing;
 
-use crate::certificates::CertificateAuthority;
-use crate::identity::ProcessIdentity;
-use crate::trust::{
+use super::identity::ProcessIdentity;
+use super::trust::{
     CERTIFICATE_FILE, DomainTrust, KEY_FILE, TRUST_FILE, TrustBundle, chain_to_pem, der_to_pem,
     read_trust_file,
 };
+use crate::certificates::CertificateAuthority;
 
 /// The folder of the trust bundle, beside the domains' folders.
 pub const TRUST_DIR: &str = "trust";

@@ -277,7 +277,7 @@ pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'stati
 mod tests {
     use super::*;
     use crate::TlsCredentials;
-    use crate::pki::{self, CertificateLifetimes};
+    use crate::certificates::pki::{self, CertificateLifetimes};
 
     fn refusal(bundle: &str) -> String {
         let dir = tempfile::tempdir().unwrap();

@@ -10,16 +10,16 @@ use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
 use bytes::Bytes;
 
+use super::peer::{Domestic, Foreign, VerifiedPeer};
+use super::wire;
 use crate::error::StreamError;
-use crate::peer::{Domestic, Foreign, VerifiedPeer};
 use crate::transport::{Disconnect, Frame, FrameKind, FrameSink, FrameSource};
-use crate::wire;
 
 /// The context that both halves of a stream share: the peer, its activity and the frame limit.
 #[derive(Clone)]
 pub(crate) struct PeerContext {
     pub(crate) peer: Arc<VerifiedPeer>,
-    pub(crate) activity: Arc<crate::activity::PeerActivity>,
+    pub(crate) activity: Arc<super::activity::PeerActivity>,
     pub(crate) frame_bytes_max: usize,
 }
 

@@ -2,6 +2,8 @@
 //!
 //! An accepted connection carries the identity of its peer. A channel names the peer that it expects.
 
+mod gathered_writes;
+
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -27,10 +29,10 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::TlsCredentials;
 use crate::certificates::ConnectionGuard;
-use crate::gathered_writes::GatheredWrites;
-use crate::identity::{ExpectedPeer, ProcessIdentity};
+use crate::certificates::identity::{ExpectedPeer, ProcessIdentity};
 use crate::resolve::dial_any;
 use crate::tls::{ALPN_GRPC, PeerVerifier, SERVER_NAME, TlsError};
+use gathered_writes::GatheredWrites;
 
 /// Limits for accepted connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -294,8 +296,8 @@ mod tests {
     use tower::ServiceExt as _;
 
     use super::*;
-    use crate::pki::{self, CertificateLifetimes};
-    use crate::trust::TrustBundle;
+    use crate::certificates::pki::{self, CertificateLifetimes};
+    use crate::certificates::trust::TrustBundle;
 
     fn open_factory(dir: &std::path::Path, connect_timeout: Duration) -> ChannelFactory {
         let (lifetimes, own) = (CertificateLifetimes::default(), dir.join("own"));

@@ -4,7 +4,7 @@ use bailiwick_core::ids::{DomainId, NodeId, NodeName};
 use bailiwick_core::pinned::PeerDomain;
 use bailiwick_core::placement::{PlacementRefusal, check_placement};
 
-use crate::identity::ProcessIdentity;
+use crate::certificates::identity::ProcessIdentity;
 use crate::rpc::RpcTarget;
 
 /// Marks links and senders to peers in the same residency domain.

@@ -6,9 +6,9 @@ use bailiwick_proto::failure::Failure;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use crate::peer::VerifiedPeer;
+use super::peer::VerifiedPeer;
+use super::stream::{AnySender, FrameReceiver};
 use crate::rpc::RpcTarget;
-use crate::stream::{AnySender, FrameReceiver};
 
 /// The bytes of a message that may go to other domains. Only an [`Exportable`] message can be turned into them.
 ///

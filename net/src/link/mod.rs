@@ -2,6 +2,13 @@
 //!
 //! The handshake decides that once. Only a domestic link can send pinned data.
 
+pub(crate) mod activity;
+pub(crate) mod dispatch;
+pub mod handler;
+pub mod peer;
+pub mod stream;
+pub(crate) mod wire;
+
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +21,15 @@ use bytes::Bytes;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use crate::certificates::identity::ExpectedPeer;
 use crate::error::CallError;
-use crate::identity::ExpectedPeer;
 use crate::metrics::CallDirection;
-use crate::peer::{Domestic, Foreign, VerifiedPeer};
 use crate::resolve::dial_any;
 use crate::rpc::RpcTarget;
-use crate::stream::{FrameReceiver, FrameSender, PeerContext};
 use crate::transport::{BidiStream, Disconnect, Frame, FrameKind, PeerConnection, Transport};
-use crate::wire::{self, StreamHeader, StreamPurpose};
+use peer::{Domestic, Foreign, VerifiedPeer};
+use stream::{FrameReceiver, FrameSender, PeerContext};
+use wire::{StreamHeader, StreamPurpose};
 
 /// A link to a peer, domestic or foreign. Only the handshake can create one.
 ///

@@ -7,7 +7,7 @@ use bailiwick_core::ids::NodeId;
 use bailiwick_proto::address::HostAddress;
 use parking_lot::RwLock;
 
-use crate::identity::ExpectedPeer;
+use crate::certificates::identity::ExpectedPeer;
 
 /// The address of a peer, and the identity to expect there.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,8 @@
 //! The mesh: the connections of one process to its peers. It dials a peer on first use, keeps the connection, and
 //! closes all of them in order at shutdown.
 
+pub mod peer_directory;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,18 +19,18 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::activity::PeerActivity;
-use crate::dispatch::StreamDispatcher;
+use crate::certificates::identity::{ExpectedPeer, ProcessIdentity};
 use crate::error::ConnectError;
-use crate::handler::RpcHandler;
-use crate::identity::{ExpectedPeer, ProcessIdentity};
+use crate::link::activity::PeerActivity;
+use crate::link::dispatch::StreamDispatcher;
+use crate::link::handler::RpcHandler;
+use crate::link::peer::VerifiedPeer;
+use crate::link::stream::PeerContext;
 use crate::link::{AnyLink, PeerDialer};
 use crate::log_throttle::{HANDSHAKE_LOG_INTERVAL, LogThrottle};
 use crate::metrics::{CallDirection, ConnectionGauge, GaugeGuard, NetMetrics};
-use crate::peer::VerifiedPeer;
-use crate::peer_directory::{PeerDirectory, PeerEntry};
-use crate::stream::PeerContext;
 use crate::transport::{Disconnect, Incoming, PeerConnection, Transport};
+use peer_directory::{PeerDirectory, PeerEntry};
 
 /// The log tells of a peer after this many failed dials in a row.
 const DIAL_FAILURES_LOGGED: u32 = 3;

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::handler::{RpcHandler, RpcReply};
+use super::handler::{RpcHandler, RpcReply};
+use super::stream::{AnySender, FrameReceiver, PeerContext};
+use super::wire::{self, StreamHeader, StreamPurpose};
 use crate::metrics::CallDirection;
 use crate::rpc::RpcTarget;
-use crate::stream::{AnySender, FrameReceiver, PeerContext};
 use crate::transport::{
     BidiStream, Disconnect, Frame, FrameKind, FrameSink, FrameSource, PeerConnection,
 };
-use crate::wire::{self, StreamHeader, StreamPurpose};
 
 /// The longest wait for the header of a stream. After it, the stream is cut.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
