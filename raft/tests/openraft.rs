@@ -15,13 +15,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_raft::adapter::config;
-use bailiwick_raft::snapshot::SnapshotFile;
+use bailiwick_raft::adapter::{Raft, config};
 use bailiwick_raft::snapshot::log_reserve::LogReserve;
+use bailiwick_raft::snapshot::{Snapshot, SnapshotFile};
 use bailiwick_raft::store::StoreOptions;
-use bailiwick_raft::types::{
-    EncodedCommand, GroupMember, LogVersion, Raft, Snapshot, TypeConfig, Vote,
-};
+use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, TypeConfig, Vote};
 use futures::future::join_all;
 use openraft::Config;
 use openraft::async_runtime::WatchReceiver as _;
@@ -31,6 +29,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+
 use support::state::Node;
 
 /// A network without any other member.

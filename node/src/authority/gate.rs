@@ -10,10 +10,9 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::CommandDecodeError;
-use bailiwick_raft::types::{
-    Entry, GroupMember, LogVersion, Snapshot, SnapshotMeta, TypeConfig, Vote,
-};
+use bailiwick_raft::types::{Entry, GroupMember, LogVersion, SnapshotMeta, TypeConfig, Vote};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;

@@ -14,13 +14,15 @@ use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{AnySender, CallError, FrameReceiver, Mesh, RpcMethod, StreamError};
 use bailiwick_proto::peer::SnapshotHeader;
 use bailiwick_raft::adapter::message_target;
-use bailiwick_raft::snapshot::{SharedFileReader, SnapshotFile};
+use bailiwick_raft::snapshot::{SharedFileReader, Snapshot, SnapshotFile};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::codec::Encode;
-use bailiwick_raft::types::{GroupMember, RaftId, Snapshot, TypeConfig};
+use bailiwick_raft::types::{GroupMember, RaftId, TypeConfig};
 use bytes::Bytes;
 use futures::Stream;
 use futures::stream::{self, StreamExt as _};
+use openraft::OptionalSend;
+use openraft::alias::VoteOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -28,7 +30,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, alias::VoteOf};
 use prost::Message as _;
 use tokio::time::Instant;
 

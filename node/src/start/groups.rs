@@ -14,15 +14,15 @@ use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::failure::Failure;
-use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
+use bailiwick_raft::adapter::{Raft, config};
 use bailiwick_raft::store::data_dir::set_member_aside;
 use bailiwick_raft::store::error::StoreError;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
-use bailiwick_raft::types::{LogVersion, Raft};
+use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 use prometheus_client::metrics::histogram::Histogram;
 

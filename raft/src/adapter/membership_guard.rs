@@ -8,27 +8,10 @@ use std::io;
 use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_core::placement::{PlacementRefusal, check_placement};
+use bailiwick_core::placement::check_placement;
 
+pub use crate::types::MembershipRefusal;
 use crate::types::{LogVersion, Membership};
-
-/// The reason why a node does not accept a membership.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum MembershipRefusal {
-    /// A member stands where the group's data may not live.
-    #[error(transparent)]
-    Placement(#[from] PlacementRefusal),
-    /// The log's next commands are of a version that this build can't apply.
-    #[error(
-        "the log has version {found}, and this release applies logs up to {newest}: install a newer one"
-    )]
-    LogVersion {
-        /// The version that the log gets.
-        found: LogVersion,
-        /// The newest version that this build applies.
-        newest: LogVersion,
-    },
-}
 
 /// Checks whether a group may have a membership.
 pub type MembershipCheck = Arc<dyn Fn(&Membership) -> Result<(), MembershipRefusal> + Send + Sync>;

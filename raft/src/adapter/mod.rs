@@ -8,5 +8,8 @@ mod rpc_codec;
 pub mod snapshot_builder;
 pub mod state_machine;
 
+/// The handle of one group's Raft.
+pub type Raft = openraft::Raft<crate::types::TypeConfig, state_machine::GroupStateMachine>;
+
 #[cfg(test)]
-mod conformance_tests;
+mod tests;

@@ -12,9 +12,9 @@ use openraft::RaftSnapshotBuilder;
 
 use super::state_machine::{GroupStateMachine, GroupStateMachineInner};
 use crate::snapshot::part::PartFile;
-use crate::snapshot::{SnapshotFile, SnapshotWriter};
+use crate::snapshot::{Snapshot, SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
-use crate::types::{Snapshot, SnapshotMeta, TypeConfig};
+use crate::types::{SnapshotMeta, TypeConfig};
 
 /// A snapshot up to this size is built whenever Raft asks for one.
 const SMALL_SNAPSHOT_BYTES: u64 = 64 << 20;

@@ -19,7 +19,7 @@ use super::snapshot_builder::GroupSnapshotBuilder;
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
 use crate::mutant::{Mutant, is_planted};
 use crate::snapshot::dir::{SnapshotDir, SnapshotReceiver};
-use crate::snapshot::{SnapshotFile, SnapshotRows, SnapshotWriter};
+use crate::snapshot::{Snapshot, SnapshotFile, SnapshotRows, SnapshotWriter};
 use crate::store::error::StoreError;
 use crate::store::group::{AppliedUpdate, GroupStore, check_sums, update_hash_and_count};
 use crate::store::machine::{
@@ -28,7 +28,7 @@ use crate::store::machine::{
 use crate::store::open::StateStore;
 use crate::store::state::AppliedState;
 use crate::types::{
-    EncodedOutcome, Entry, LogId, LogVersion, Membership, Snapshot, SnapshotMeta, StoredMembership,
+    EncodedOutcome, Entry, LogId, LogVersion, Membership, SnapshotMeta, StoredMembership,
     TypeConfig,
 };
 

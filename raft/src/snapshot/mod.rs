@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
 use bytes::Bytes;
+use openraft::alias::SnapshotOf;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -29,6 +30,7 @@ use crate::store::error::StoreError;
 use crate::store::rows::{KeyValue, check_row};
 use crate::store::set_hash::SetHash;
 use crate::store::state::AppliedState;
+use crate::types::TypeConfig;
 use crate::types::codec::Encode;
 
 const MAGIC: &[u8; 8] = b"BWSNAP01";
@@ -38,6 +40,9 @@ pub(crate) const TRAILER_BYTES: u64 = 32;
 /// The most bytes that a header may have. A membership of thousands of members fits.
 const HEADER_BYTES_MAX: u32 = 1 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
+
+/// A snapshot: the state that it covers, and its file.
+pub type Snapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// A complete snapshot on disk. It stays readable while this value exists, even if a newer one replaces it.
 #[derive(Debug, Clone)]

@@ -5,8 +5,8 @@ use std::io;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 
-use crate::adapter::membership_guard::MembershipRefusal;
 use crate::store::error::StoreError;
+use crate::types::MembershipRefusal;
 
 /// The executor for work that blocks on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -3,18 +3,17 @@
 pub mod codec;
 pub(crate) mod log_codec;
 mod log_version;
+mod membership_refusal;
 
 use std::fmt;
 
 use bailiwick_core::ids::{DomainId, NodeId, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bytes::Bytes;
-use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
-
-use super::snapshot::SnapshotFile;
-use crate::adapter::state_machine::GroupStateMachine;
+use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
 
 pub use log_version::LogVersion;
+pub use membership_refusal::MembershipRefusal;
 
 /// A node's id in every Raft group. It is random, non-zero and below 2^53, and is drawn once for each data directory.
 pub type RaftId = u64;
@@ -119,10 +118,6 @@ pub type Membership = openraft::Membership<RaftId, GroupMember>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 /// The position and membership that a snapshot covers.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
-/// A snapshot: the state that it covers, and its file.
-pub type Snapshot = SnapshotOf<TypeConfig, SnapshotFile>;
-/// The handle of one group's Raft.
-pub type Raft = openraft::Raft<TypeConfig, GroupStateMachine>;
 
 #[cfg(test)]
 mod tests {

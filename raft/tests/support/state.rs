@@ -10,12 +10,13 @@ use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{
     BlockingExecutor, GroupOpenError, GroupParts, GroupStateMachine,
 };
+use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::{
     CommandPosition, StateChange, StateMachine, StateReader, StateView,
 };
 use bailiwick_raft::store::{DataDir, StateStore, StoreError, StoreOptions};
 use bailiwick_raft::types::{
-    EncodedCommand, Entry, GroupMember, LogId, LogVersion, Membership, Snapshot, TypeConfig, Vote,
+    EncodedCommand, Entry, GroupMember, LogId, LogVersion, Membership, TypeConfig, Vote,
 };
 use bailiwick_raft::wal::{LogOptions, RealDisk, SyncMode, WriteAheadLog};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use bailiwick_node::cluster::RaftGroup;
+use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::store::state::AppliedState;
-use bailiwick_raft::types::{LogId, Snapshot};
+use bailiwick_raft::types::LogId;
 use bytes::Bytes;
 
 /// Writes a snapshot of a replica's rows as `edit` leaves them. It claims to be one entry ahead.
