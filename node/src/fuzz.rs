@@ -7,7 +7,7 @@ use crate::{consent_receipt, event_buffer, revision, users};
 
 /// Decodes a command of a users group, and a buffered batch.
 pub fn decode_stored_values(bytes: &[u8]) {
-    let _ = users::apply::decode_command(bytes);
+    let _ = users::commands::apply::decode_command(bytes);
     let _ = event_buffer::batch::decode_file(bytes);
 }
 

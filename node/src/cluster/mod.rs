@@ -1,6 +1,7 @@
 //! Raft between nodes: the groups, their network and membership, and the bootstrap of a cluster.
 
 mod bootstrap;
+pub(crate) mod clock_monitor;
 mod freshness;
 mod group;
 mod groups;
@@ -17,6 +18,7 @@ mod seeds;
 mod wire;
 
 pub use bootstrap::found_groups;
+pub use clock_monitor::ClockMonitor;
 pub use group::{CommittedCommand, GroupError, ProposalCheck, RaftGroup};
 pub use groups::RaftGroups;
 pub use hello::{HelloBuilder, PeerStatuses, run_hello_loop};

@@ -3,6 +3,7 @@
 mod co_occurrence;
 mod content;
 mod explain;
+mod filters;
 mod following;
 mod history;
 mod popular;
@@ -25,23 +26,23 @@ use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::learning::ScoreWeights;
 use bailiwick_core::policy::{AlgorithmVariant, Decision, Ratio, Signal, SignalSet};
 use bailiwick_core::ranking::{
-    AttributeFilter, CandidateFilter, CandidateSource, CategoryDistribution, ExcludedRowsFilter,
-    ExpiryFilter, ExplorationOptions, ItemLookup, JurisdictionFilter, LinearScorer, MinAgeFilter,
+    CandidateSource, CategoryDistribution, ExplorationOptions, ItemLookup, LinearScorer,
     ObjectiveContext, RankingParameter, RankingRequest, RankingResult, RowId, SlateConstraints,
-    SlateObjectives, UnavailableFilter, rank_items,
+    SlateObjectives, rank_items,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::RecommendQuery;
 use bailiwick_raft::mutant::{Mutant, is_planted};
-use co_occurrence::CoOccurrenceSource;
-use content::ContentSource;
-use following::FollowedSource;
-use seeds::SeedItems;
-use sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 use crate::catalog::CatalogView;
+use co_occurrence::CoOccurrenceSource;
+use content::ContentSource;
+use filters::build_filters;
+use following::FollowedSource;
+use seeds::SeedItems;
+use sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
 
 /// Returns the weights of the sources for a user without a history. The descriptions are shown to users.
 fn source_weights(weights: ScoreWeights) -> [RankingParameter; 16] {
@@ -349,39 +350,6 @@ fn category_rows(
     };
     let rows = (!categories.is_empty()).then(rows).flatten();
     rows.map(|rows| rows.into_iter().collect())
-}
-
-fn build_filters(
-    request: &RecommendationInput<'_>,
-    catalog: &CatalogView<'_>,
-) -> Vec<Box<dyn CandidateFilter>> {
-    let query = request.query;
-    let named = query.exclude.iter().chain(&query.session).chain(&query.item);
-    let mut hidden: BTreeSet<RowId> = items_to_rows(catalog, named).into_iter().collect();
-    if is_planted(Mutant::ShowExcluded) {
-        hidden.clear();
-    }
-    let blocked = items_to_rows(catalog, &request.history.blocked).into_iter().collect();
-    let mut filters: Vec<Box<dyn CandidateFilter>> = vec![
-        Box::new(UnavailableFilter),
-        Box::new(ExpiryFilter { now: request.now }),
-        Box::new(JurisdictionFilter { location: request.location.to_canonical() }),
-        Box::new(MinAgeFilter { age: request.age_min }),
-        Box::new(ExcludedRowsFilter { reason: "excluded", rows: hidden }),
-        Box::new(ExcludedRowsFilter { reason: "blocked", rows: blocked }),
-    ];
-    // Seen items are behavior. Without that signal, the app may send `exclude`.
-    if request.decision.granted_signals.contains(Signal::Behavior) {
-        let mut rows = request.history.seen_rows(catalog);
-        rows.retain(|row| request.can_use_row(catalog, *row));
-        filters.push(Box::new(ExcludedRowsFilter { reason: "seen", rows }));
-    }
-    filters.push(Box::new(AttributeFilter {
-        category: query.filter.category.iter().cloned().collect(),
-        language: query.filter.language.iter().cloned().collect(),
-        creator: query.filter.creator.iter().cloned().collect(),
-    }));
-    filters
 }
 
 /// Returns the title of a row, for an explanation.

@@ -20,7 +20,7 @@ use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
 use super::routes::RpcResult;
-use super::user_context::{UserContext, build_history};
+use super::user::context::{UserContext, build_history};
 use super::{RevisionTracker, ServiceContext, UserAccess};
 use crate::catalog::ItemCatalog;
 use crate::config::RankingConfig;

@@ -13,7 +13,7 @@ use super::groups::{DerivedViews, StartContext};
 use crate::authority::RefusalCounters;
 use crate::blobs::{BlobStore, BlobTransfer};
 use crate::catalog::ItemCatalog;
-use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
+use crate::cluster::{ClockMonitor, PeerStatuses, RaftGroup, RaftGroups};
 use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
 use crate::control::{ControlClient, ControlState};
@@ -35,7 +35,7 @@ use crate::service::{
     ScanQueue, ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess,
     UserService, UserShard, UserShards,
 };
-use crate::users::{ClockMonitor, CommandBuilder, ItemPopularity, RowCipher};
+use crate::users::{CommandBuilder, ItemPopularity, RowCipher};
 
 /// The folder of the decision log, inside the data directory.
 const DECISIONS_DIR: &str = "decisions";

@@ -31,8 +31,8 @@ use super::error::StartError;
 use crate::authority::{MessageGate, ProofCheckingMachine, RefusalCounters};
 use crate::catalog::{CatalogMachine, ItemCatalog};
 use crate::cluster::{
-    HelloBuilder, PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup,
-    RaftGroups,
+    ClockMonitor, HelloBuilder, PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck,
+    RaftGroup, RaftGroups,
 };
 use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
@@ -40,7 +40,7 @@ use crate::crypto::keys::receipt_public_key;
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
 use crate::operations::LocalMachine;
-use crate::users::{self, ClockMonitor, ItemPopularity, RowCipher, UsersMachine};
+use crate::users::{self, ItemPopularity, RowCipher, UsersMachine};
 
 /// The addresses that a node announces to peers and routers.
 #[derive(Debug, Clone)]

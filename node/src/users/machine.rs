@@ -7,10 +7,10 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine, StateView};
 use prost::Message as _;
 
-use super::apply::apply_command;
-use super::outcome::{ApplyError, CommandOutcome};
+use super::commands::apply::apply_command;
 use super::popular::ItemPopularity;
-use crate::users::row_cipher::RowCipher;
+use super::rows::outcome::{ApplyError, CommandOutcome};
+use super::rows::row_cipher::RowCipher;
 
 /// The state machine of a `users-<domain>-<n>` group.
 #[derive(Debug)]

@@ -9,10 +9,10 @@ use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::counters::decayed;
-use super::schema::{UsersRowKind, counter_key_to_item};
+use super::rows::counters::decayed;
+use super::rows::row_cipher::decode_row;
+use super::rows::schema::{UsersRowKind, counter_key_to_item};
 use crate::crypto::DEFAULT_TENANT;
-use crate::users::row_cipher::decode_row;
 
 /// The number of rows read at once during a reload.
 const ROWS_PER_PAGE: usize = 4096;

@@ -2,8 +2,6 @@
 
 mod event_pages;
 
-use std::ops::Bound;
-
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
@@ -17,24 +15,16 @@ use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
-use super::command::CommandBuildError;
-use super::consent::{ConsentState, DeclaredInterests};
-use super::erase::erasure_row_key;
-use super::event::EventKind;
-use super::facts::StoredRequestFacts;
-use super::outcome::CommandRefusal;
-use super::schema::{UsersRowKind, VersionedRow};
+use super::rows::consent::{ConsentState, DeclaredInterests};
+use super::rows::event::EventKind;
+use super::rows::facts::StoredRequestFacts;
+use super::rows::outcome::CommandRefusal;
+use super::rows::row_cipher::{RowCipher, decode_row};
+use super::rows::schema::erasure_row_key;
+use super::rows::schema::{UsersRowKind, VersionedRow};
+use super::rows::tombstone;
+use super::rows::tombstone::{ErasureRecord, tombstone_key};
 use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
-use crate::users::row_cipher::{RowCipher, decode_row};
-use crate::users::tombstone;
-use crate::users::tombstone::{ErasureRecord, tombstone_key};
-
-/// The most events that are stored for one user, about a million. An export or an erasure reads all of them.
-const EVENTS_MAX: usize = SAMPLED_EVENTS_MAX << 14;
-/// The events of a user are counted in a sample: those whose hashed id begins with a number below
-/// [`SAMPLE_END`]. Hashes are spread evenly, so these are one in 2^14.
-const SAMPLED_EVENTS_MAX: usize = 64;
-const SAMPLE_END: u16 = 4;
 
 /// The number of rows read at once.
 const ROWS_PER_PAGE: usize = 1024;
@@ -231,26 +221,6 @@ pub(super) fn read_events(
     Ok(EventReader::open(reader, cipher, user)?
         .read_by_time(None, usize::MAX)?
         .map(|page| page.events))
-}
-
-/// Checks that the user may store more events. The number of stored events is estimated.
-pub(super) fn check_room_for_events(
-    reader: &StateReader,
-    user: &UserKey,
-) -> Result<(), CommandBuildError> {
-    let key = |id: u16| {
-        UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id.to_be_bytes()])
-    };
-    let (from, to) = (key(0), key(SAMPLE_END));
-    let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
-    let found = reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)?;
-    match found.len() < SAMPLED_EVENTS_MAX {
-        true => Ok(()),
-        false => {
-            let reason = format!("about {EVENTS_MAX} events are stored, no more fit");
-            Err(CommandRefusal::limit_exceeded(reason).into())
-        }
-    }
 }
 
 /// Reads the user's wrapped data key, if there is one.

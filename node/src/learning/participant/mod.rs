@@ -1,8 +1,6 @@
 //! A domain's side of a training run: it computes an update from its users and masks it.
 
 pub(crate) mod contributor;
-#[cfg(test)]
-mod contributor_tests;
 pub(crate) mod domain;
 pub(crate) mod key_exchange;
 pub(crate) mod masks;
@@ -11,5 +9,6 @@ pub(crate) mod terms;
 pub(crate) mod training_data;
 pub(crate) mod update_quota;
 pub(crate) mod users;
+
 #[cfg(test)]
-mod users_tests;
+mod tests;

@@ -12,7 +12,7 @@ use bailiwick_raft::types::LogVersion;
 use super::store::add_outcome;
 use super::{EventService, PendingEvents, RecordError, facts_from_caller};
 use crate::service::caller::VerifiedCaller;
-use crate::service::user_access::LocalUser;
+use crate::service::user::access::LocalUser;
 use crate::users::{
     CommandOutcome, CommandRefusal, CountingPolicy, EventKind, StoredRequestFacts, UserEvent,
 };

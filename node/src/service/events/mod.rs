@@ -38,10 +38,11 @@ use super::caller::VerifiedCaller;
 use super::routes::RpcResult;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::catalog::ItemCatalog;
+use crate::cluster::ClockMonitor;
 use crate::cluster::RaftGroup;
 use crate::crypto::UserKey;
 use crate::event_buffer::EventBuffer;
-use crate::users::{ClockMonitor, CommandOutcome, EventKind, StoredRequestFacts, UserEvent};
+use crate::users::{CommandOutcome, EventKind, StoredRequestFacts, UserEvent};
 
 /// The events of one request that are not stored yet.
 struct PendingEvents<'a> {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::poll_immediate;
 
 use super::{EventService, PendingEvents, RecordError};
-use crate::service::user_access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
+use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
 use crate::users::{
     CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, UserEvent,
     decode_anonymous_outcome, retry_time,

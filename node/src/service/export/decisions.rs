@@ -21,7 +21,7 @@ use super::ScanQueue;
 use crate::crypto::UserKey;
 use crate::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use crate::service::UserAccess;
-use crate::service::users::time_to_rfc3339;
+use crate::service::user_controls::time_to_rfc3339;
 
 /// A node begins no further file of its log after this time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);

@@ -15,8 +15,8 @@ pub(crate) use self::scan_queue::ScanQueue;
 use super::UserService;
 use super::caller::VerifiedCaller;
 use super::routes::MESSAGE_BYTES_MAX;
-use super::user_access::LocalUser;
-use super::users::{interests_to_proto, time_to_rfc3339};
+use super::user::access::LocalUser;
+use super::user_controls::{interests_to_proto, time_to_rfc3339};
 use crate::users::read::{self, EventReader, TimePosition};
 use crate::users::{StoredRequestFacts, UserEvent, UserReadError};
 

@@ -20,10 +20,10 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
+use crate::cluster::ClockMonitor;
 use crate::control::{ControlClient, ControlState};
 use crate::service::ServiceContext;
 use crate::service::remote_domain::call_node;
-use crate::users::ClockMonitor;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a node waits for statements that it was asked about.

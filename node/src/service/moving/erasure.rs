@@ -11,7 +11,7 @@ use futures::future::join_all;
 
 use crate::service::caller::VerifiedCaller;
 use crate::service::remote_domain::FORMAT;
-use crate::service::user_access::LocalUser;
+use crate::service::user::access::LocalUser;
 use crate::service::{ErasureService, RemoteDomainClient};
 use crate::users::read::read_erasure;
 

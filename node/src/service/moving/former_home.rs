@@ -15,7 +15,7 @@ use prost::Message as _;
 
 use crate::blobs::sha256_of;
 use crate::service::UserService;
-use crate::service::user_access::LocalUser;
+use crate::service::user::access::LocalUser;
 use crate::users::{BlockedItem, ConsentState, DeclaredInterests, UserRecord, read};
 
 /// A user whose home this domain was.

@@ -23,7 +23,7 @@ use futures::future::join_all;
 use self::history::MovedHistory;
 use super::caller::VerifiedCaller;
 use super::remote_domain::FORMAT;
-use super::user_access::LocalUser;
+use super::user::access::LocalUser;
 use super::{RemoteDomainClient, UserService};
 use crate::blobs::sha256_of;
 use crate::users::{UserRecord, read};

@@ -7,8 +7,8 @@ use bailiwick_raft::store::reader::StateReader;
 
 use super::{ROWS_PER_PAGE, UserReadError, UserRows};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
-use crate::users::schema::UsersRowKind;
-use crate::users::user_events::event_row_key;
+use crate::users::rows::event::event_row_key;
+use crate::users::rows::schema::UsersRowKind;
 use crate::users::{RowCipher, UserEvent};
 
 /// The most bytes of an exported event without its three ids.

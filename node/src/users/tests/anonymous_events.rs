@@ -47,7 +47,8 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     };
     assert!(!left.iter().any(|row| is_old(&row.key)));
     let wrapped_old =
-        crate::users::row_cipher::decode_row::<bailiwick_proto::store::SaltRow>(&salt).unwrap();
+        crate::users::rows::row_cipher::decode_row::<bailiwick_proto::store::SaltRow>(&salt)
+            .unwrap();
     let secret = wrapped_old.salt.unwrap().sealed;
     assert!(!left.iter().any(|row| row.value.windows(secret.len()).any(|w| w == secret)));
     assert!(replica.popularity.top_items(3, 9).is_empty(), "days are not added up");

@@ -1,0 +1,4 @@
+//! Tests of the participants of a training run.
+
+mod contributor;
+mod users;

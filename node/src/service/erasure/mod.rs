@@ -1,0 +1,243 @@
+//! Erases a user, and reports the progress of the erasure on every member of the user's group.
+//!
+//! The report of an erasure names no user. Its id is returned once. The row is stored under a hash of the id, and
+//! holds a hash of id and user together. So a reader must have the id and be the user. Neither disk nor log reveals
+//! the id.
+//!
+//! The id is a keyed hash of the user and the time of the request. So a request that a router sends twice gets
+//! one id.
+
+pub(super) mod slices;
+mod status;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{NodeId, UnixMillis};
+use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
+use bailiwick_proto::{v1, validate};
+use data_encoding::HEXLOWER;
+use futures::future::join_all;
+use openraft::async_runtime::WatchReceiver as _;
+use prost::Message as _;
+use status::{MemberAnswer, slice_to_proto, stores_to_proto};
+
+use super::caller::VerifiedCaller;
+use super::cluster::STATUS_TIMEOUT;
+use super::remote_domain::{FORMAT, call_node};
+use super::user::access::LocalUser;
+use super::user_controls::time_to_rfc3339;
+use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
+use crate::blobs::sha256_of;
+use crate::cluster::RaftGroup;
+use crate::crypto::UserKey;
+use crate::event_buffer::EventBuffer;
+use crate::learning::{FederatedLearning, may_train_on};
+use crate::users::{self, CommandTime, ErasureProgress, UserErasure};
+
+/// The id of an erasure receipt.
+pub(super) struct ErasureReceiptId([u8; 16]);
+
+impl ErasureReceiptId {
+    /// Returns the hash under which the receipt's row is stored.
+    pub(super) fn hash(&self) -> [u8; 32] {
+        sha256_of(&self.0)
+    }
+
+    /// Returns the hash of id and user. It proves that a caller who has the id is the erased user.
+    fn holder_hash(&self, user: &UserKey) -> [u8; 32] {
+        sha256_of(&[&self.0, user.as_bytes().as_slice()].concat())
+    }
+}
+
+impl std::fmt::Display for ErasureReceiptId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        HEXLOWER.encode_write(&self.0, f)
+    }
+}
+
+/// Erases users, and reports the progress of each erasure on every member of the group.
+pub struct ErasureService {
+    pub(crate) context: Arc<ServiceContext>,
+    pub(crate) users: Arc<UserAccess>,
+    pub(crate) revisions: Arc<RevisionTracker>,
+    pub(crate) mesh: Arc<Mesh>,
+    pub(crate) learning: Arc<FederatedLearning>,
+    pub(crate) buffer: Arc<EventBuffer>,
+    pub(crate) slice_erasures: SliceErasureQueue,
+}
+
+impl ErasureService {
+    /// Erases all stored data of the caller, and returns the receipt.
+    pub(super) async fn erase_user(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<v1::ErasureReceipt, Failure> {
+        let user = self.users.require_local_user(caller)?;
+        let asked = if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at };
+        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
+        let erase = UserErasure {
+            receipt_hash: id.hash(),
+            holder_hash: id.holder_hash(&user.key),
+            is_trainable: self.is_trainable(&user)?,
+        };
+        let log_index = self.erase_rows(&user, &erase, asked).await?;
+        let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
+        let (group, reader) = (user.shard.group.id(), user.shard.group.reader());
+        if let Some(erasure) = users::read::read_erasure(reader, &erase.receipt_hash)? {
+            self.queue_slice_erasures(group, erase.receipt_hash, &erasure, caller.token.as_ref());
+        }
+        Ok(v1::ErasureReceipt {
+            not_asked: not_asked
+                .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?,
+            id: id.to_string(),
+            asked_at: time_to_rfc3339(asked).unwrap_or_default(),
+            revision: self.revisions.mint(group, log_index),
+        })
+    }
+
+    /// Erases the rows, and waits until this replica has applied that. Returns the log index of the erasure.
+    pub(super) async fn erase_rows(
+        &self,
+        user: &LocalUser<'_>,
+        erase: &UserErasure,
+        asked: UnixMillis,
+    ) -> Result<u64, Failure> {
+        let shard = user.shard;
+        let build = || {
+            shard.builder.erase_user(
+                &user.key,
+                erase,
+                CommandTime { asked_at: asked, proposed_at: self.context.now() },
+            )
+        };
+        let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+        shard
+            .group
+            .wait_applied(committed.log_index, self.context.time_limits.read_timeout)
+            .await?;
+        Ok(committed.log_index)
+    }
+
+    /// Returns true if the sums of a training run may contain the user's data. The next model must then not lack this
+    /// user alone. If a pack limits the privacy budget of the sums, it is unknown whether the user was in one.
+    pub(super) fn is_trainable(&self, user: &LocalUser<'_>) -> Result<bool, Failure> {
+        let shard = user.shard;
+        let reader = shard.group.reader();
+        let found = users::read::read_training_profile(reader, &shard.cipher, &user.key)?;
+        let Some(profile) = found else { return Ok(false) };
+        let profile = self.context.open_local(&profile)?;
+        let place = &profile.facts.home;
+        let law = self.context.resolve_law(place, place);
+        Ok(may_train_on(&law, profile, &self.context.local_domain, None))
+    }
+
+    /// Reports the progress of an erasure.
+    pub(super) async fn report_erasure(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::GetErasureRequest,
+    ) -> Result<v1::Erasure, Failure> {
+        let id = ErasureReceiptId(validate::parse_erasure_id(&request.id)?);
+        let user = self.users.require_local_user(caller)?;
+        let erasure = self.find_erasure(&user, &id).await?;
+        let group = user.shard.group.id();
+        self.queue_slice_erasures(group, id.hash(), &erasure, caller.token.as_ref());
+        let members = self.collect_member_erasures(user.shard, &erasure).await;
+        let slices: Vec<_> = erasure.slices.iter().map(slice_to_proto).collect();
+        let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
+        let members_done = members.iter().all(|member| member.stores.iter().all(is_settled));
+        Ok(v1::Erasure {
+            id: id.to_string(),
+            asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
+            erased_at: time_to_rfc3339(erasure.erased_at).unwrap_or_default(),
+            done: members_done && slices.iter().all(|slice| slice.done),
+            members,
+            slices,
+        })
+    }
+
+    /// Returns the erasure with this id, if it belongs to this user.
+    async fn find_erasure(
+        &self,
+        user: &LocalUser<'_>,
+        id: &ErasureReceiptId,
+    ) -> Result<ErasureProgress, Failure> {
+        // The user may have received the id just now. A replica that is behind must not answer
+        // that it does not exist.
+        user.shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
+        let found = users::read::read_erasure(user.shard.group.reader(), &id.hash())?;
+        let missing = || Failure::new(ErrorKind::NotFound, "this person has no such erasure");
+        found.filter(|found| found.holder_hash == id.holder_hash(&user.key)).ok_or_else(missing)
+    }
+
+    async fn collect_member_erasures(
+        &self,
+        shard: &UserShard,
+        erasure: &ErasureProgress,
+    ) -> Vec<v1::MemberErasure> {
+        let request = ErasureRequest {
+            format: FORMAT,
+            group: shard.group.id().to_string(),
+            log_index: erasure.log_index,
+            erased_ms: erasure.erased_at.0,
+        };
+        let members = group_members(&shard.group).into_iter().map(|(node, role)| {
+            let request = &request;
+            async move {
+                let answer = self.fetch_erasure_status(&node, request).await;
+                v1::MemberErasure {
+                    node: node.name.to_string(),
+                    role: role.to_owned(),
+                    reachable: answer.is_some(),
+                    stores: stores_to_proto(erasure, answer.as_ref().map(MemberAnswer)),
+                }
+            }
+        });
+        join_all(members).await
+    }
+
+    /// Fetches the progress of an erasure on a member; `None` if it does not answer.
+    async fn fetch_erasure_status(
+        &self,
+        node: &NodeId,
+        request: &ErasureRequest,
+    ) -> Option<ErasureAnswer> {
+        if *node == self.context.identity.node_id() {
+            return self.local_erasure_status(request).ok();
+        }
+        let asked =
+            call_node(&self.mesh, node, RpcMethod::ErasureStatus, request, STATUS_TIMEOUT).await;
+        ErasureAnswer::decode(asked?).ok()
+    }
+
+    /// Returns the progress of an erasure on this member.
+    pub(super) fn local_erasure_status(
+        &self,
+        request: &ErasureRequest,
+    ) -> Result<ErasureAnswer, Failure> {
+        let shard = self.users.shards.iter().find(|s| s.group.id().to_string() == request.group);
+        let missing = || Failure::new(ErrorKind::NotFound, "no such group runs here");
+        let shard = shard.ok_or_else(missing)?;
+        let (reader, erased) = (shard.group.reader(), UnixMillis(request.erased_ms));
+        Ok(ErasureAnswer {
+            applied: *reader.watch_applied_index().borrow(),
+            lists: self.learning.neighbor_positions.get(shard.group.id()),
+            waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
+            unmarked: users::read::are_marks_expired(reader, erased)?,
+            epoch: shard.cipher.oldest_epoch(),
+        })
+    }
+}
+
+/// Returns the members of a group with their roles, as this replica knows them.
+fn group_members(group: &RaftGroup) -> Vec<(NodeId, &'static str)> {
+    let metrics = group.raft().metrics().borrow_watched().clone();
+    let membership = metrics.membership_config.membership();
+    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    let role = |id| if voters.contains(id) { "voter" } else { "learner" };
+    membership.nodes().map(|(id, member)| (member.node_id(), role(id))).collect()
+}

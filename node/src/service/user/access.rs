@@ -1,0 +1,182 @@
+//! Access to users: in the shards of this domain, or abroad by a signed consent receipt.
+
+use std::sync::Arc;
+
+use bailiwick_auth::check_access;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_net::{SharedTrust, VerifiedPeer};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::AccessRule;
+use bailiwick_proto::store::UsersRefusal;
+use bytes::Bytes;
+
+use crate::cluster::{CommittedCommand, GroupError};
+use crate::consent_receipt::ReceiptSigner;
+use crate::crypto::UserKey;
+use crate::service::caller::VerifiedCaller;
+use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
+use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState};
+
+/// A command is built again at most this often. Each time, the user was erased while it was built.
+pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
+
+impl From<CommandBuildError> for Failure {
+    fn from(error: CommandBuildError) -> Self {
+        Self::new(error.kind(), error.to_string())
+    }
+}
+
+impl From<users::CommandRefusal> for Failure {
+    fn from(refused: users::CommandRefusal) -> Self {
+        Self::new(refused.kind(), refused.reason)
+    }
+}
+
+/// A user whose rows may be read and changed on this node.
+pub(in crate::service) struct LocalUser<'a> {
+    pub(in crate::service) key: UserKey,
+    pub(in crate::service) shard: &'a UserShard,
+}
+
+/// Access to the users of this domain, and to the consent of all others.
+pub struct UserAccess {
+    pub(in crate::service) context: Arc<ServiceContext>,
+    pub(in crate::service) shards: UserShards,
+    pub(in crate::service) remote_domains: RemoteDomainClient,
+    pub(in crate::service) trust: SharedTrust,
+    receipt_signer: ReceiptSigner,
+}
+
+impl UserAccess {
+    /// Access to the users in `shards`. `trust` has the receipt keys of all domains.
+    #[must_use]
+    pub fn new(
+        context: Arc<ServiceContext>,
+        shards: UserShards,
+        remote_domains: RemoteDomainClient,
+        trust: SharedTrust,
+        receipt_signer: ReceiptSigner,
+    ) -> Self {
+        Self { context, shards, remote_domains, trust, receipt_signer }
+    }
+
+    /// The users of this domain, by group.
+    #[must_use]
+    pub fn shards(&self) -> &UserShards {
+        &self.shards
+    }
+
+    /// Returns the caller's shard if this domain is the caller's home.
+    pub(in crate::service) fn require_local_user(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<LocalUser<'_>, Failure> {
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        match &law.home.domain {
+            Some(home) if home == self.context.domain() => {}
+            Some(home) => return Err(wrong_home(home)),
+            None => {
+                self.context.require_policy_lease()?;
+                return Err(no_home_domain());
+            }
+        }
+        self.locate_user(caller)
+    }
+
+    /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
+    pub(in crate::service) fn locate_user(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<LocalUser<'_>, Failure> {
+        let (issuer, subject) = caller.user_identity().ok_or_else(no_home_domain)?;
+        let key = self.shards.user_key(issuer, subject);
+        Ok(LocalUser { key, shard: self.shards.shard_of(&key)? })
+    }
+
+    /// Returns the place of a token's user, for a peer of the home that the token names. So a domain that only saw a
+    /// traveler's token can neither fetch nor erase anything with it.
+    pub(in crate::service) fn locate_for_home(
+        &self,
+        from: &VerifiedPeer,
+        token: &str,
+    ) -> Result<LocalUser<'_>, Failure> {
+        let caller = self.context.caller_from_token(token)?;
+        check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
+        self.context.require_policy_lease()?;
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        if from.is_domestic() || law.home.domain.as_ref() != Some(from.domain()) {
+            let words = "the sender's domain is not this person's home";
+            return Err(Failure::new(ErrorKind::Refused, words));
+        }
+        self.locate_user(&caller)
+    }
+
+    /// Ensures that rows read at home are at most as old as consent may be.
+    pub(in crate::service) async fn ensure_fresh(
+        &self,
+        user: &LocalUser<'_>,
+    ) -> Result<(), Failure> {
+        let limits = &self.context.time_limits;
+        Ok(user.shard.group.ensure_fresh(limits.consent_age_max, limits.read_timeout).await?)
+    }
+
+    /// Proposes a command and decodes its outcome. If the user was erased meanwhile, this replica catches up and the
+    /// command is built again.
+    pub(in crate::service) async fn propose_with_retry(
+        &self,
+        shard: &UserShard,
+        build: impl Fn() -> Result<Pinned<Bytes>, CommandBuildError>,
+    ) -> Result<(CommittedCommand, CommandOutcome), Failure> {
+        let limits = &self.context.time_limits;
+        for _ in 0..BUILD_ATTEMPTS_MAX {
+            let command = self.context.open_local(&build()?)?.clone();
+            let committed = shard.group.propose(command, limits.write_timeout).await?;
+            match CommandOutcome::decode(&committed.outcome) {
+                Err(refused) if refused.code == UsersRefusal::Erased => {
+                    shard.group.read_barrier(limits.read_timeout).await?;
+                }
+                outcome => return Ok((committed, outcome?)),
+            }
+        }
+        Err(Failure::new(ErrorKind::Overloaded, "this person is erased again and again"))
+    }
+
+    /// Signs a receipt of a local user's consent and blocks.
+    pub(in crate::service) fn issue_local_receipt(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser<'_>,
+        consent: &ConsentState,
+    ) -> Option<String> {
+        let record = user.shard.read_user(&user.key).ok()?;
+        let blocked = &self.context.open_local(&record).ok()?.blocked_items;
+        self.issue_receipt(caller, consent, blocked)
+    }
+
+    /// Signs a receipt of consent and blocks that were just read at home.
+    pub(super) fn issue_receipt(
+        &self,
+        caller: &VerifiedCaller,
+        consent: &ConsentState,
+        blocked: &[BlockedItem],
+    ) -> Option<String> {
+        let (user, audience) = caller.receipt_subject()?;
+        let now = self.context.now();
+        Some(self.receipt_signer.sign_receipt(consent, blocked, &user, audience, now))
+    }
+}
+
+fn wrong_home(home: &DomainId) -> Failure {
+    Failure::new(ErrorKind::Stale, format!("this person's home is domain {home}: ask there"))
+}
+
+fn no_home_domain() -> Failure {
+    Failure::new(ErrorKind::Refused, "no pack names a domain for this home, so nothing is kept")
+}
+
+/// True if a group could not take a command because it lacks a quorum.
+pub(in crate::service) fn lacks_quorum(error: &GroupError) -> bool {
+    matches!(error, GroupError::NoLeader { .. } | GroupError::Uncertain { .. })
+}

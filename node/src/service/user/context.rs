@@ -1,0 +1,277 @@
+//! The user's consent, choices and profile for one request. They come from the user's home or from a consent receipt.
+//!
+//! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. The switch then counts as off, so no
+//! stored signal is granted and none is dropped. The decision itself would give no reason for the poorer answer.
+
+use bailiwick_core::ids::{DomainId, ItemId};
+use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::{
+    AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus, PersonalizationToggle,
+    ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
+};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::validate::normalize_text;
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+use crate::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
+use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
+use crate::service::UserAccess;
+use crate::service::caller::VerifiedCaller;
+use crate::users::{ConsentState, EventKind, ProfileEntry, UserRecord};
+
+/// Tells whether the user's choices could be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::service) enum ConsentSource {
+    /// The choices were read at home or from a receipt, or the caller has none.
+    Read,
+    /// Home can't be reached and there is no receipt. The decision may grant less than the user chose.
+    Unread,
+}
+
+/// The user's choices, and their source.
+pub(in crate::service) struct UserContext {
+    pub(in crate::service) consent: Consent,
+    pub(in crate::service) sensitive: SensitiveConsent,
+    pub(in crate::service) toggle: PersonalizationToggle,
+    pub(in crate::service) home_status: HomeStatus,
+    /// Tells whether the choices above are the user's own.
+    pub(in crate::service) consent_source: ConsentSource,
+    /// The items that the user has blocked. They are never shown.
+    pub(in crate::service) blocked: Vec<ItemId>,
+    /// The user's rows; `None` away from home.
+    pub(in crate::service) person: Option<Pinned<UserRecord>>,
+    /// A fresh consent receipt; `None` away from home.
+    pub(in crate::service) receipt: Option<String>,
+}
+
+impl UserContext {
+    /// The context of a caller without a token, or of a user whose home stores nothing.
+    fn anonymous() -> Self {
+        Self {
+            consent_source: ConsentSource::Read,
+            consent: Consent::None,
+            sensitive: SensitiveConsent::NotApplicable,
+            toggle: PersonalizationToggle::Unset,
+            home_status: HomeStatus::Reachable,
+            blocked: Vec::new(),
+            person: None,
+            receipt: None,
+        }
+    }
+
+    /// The context of a user without a valid receipt whose home can't be reached.
+    fn home_unreachable() -> Self {
+        Self {
+            consent_source: ConsentSource::Unread,
+            toggle: PersonalizationToggle::Off,
+            home_status: HomeStatus::Unreachable,
+            ..Self::anonymous()
+        }
+    }
+
+    fn from_receipt(facts: ReceiptClaims, home_status: HomeStatus) -> Self {
+        Self {
+            consent: facts.consent,
+            sensitive: facts.sensitive,
+            toggle: facts.toggle,
+            home_status,
+            consent_source: ConsentSource::Read,
+            blocked: facts.blocked_items,
+            person: None,
+            receipt: None,
+        }
+    }
+
+    fn from_home(
+        consent: &ConsentState,
+        blocked: Vec<ItemId>,
+        record: Pinned<UserRecord>,
+        receipt: Option<String>,
+    ) -> Self {
+        Self {
+            consent: consent.consent,
+            sensitive: consent.sensitive,
+            toggle: consent.toggle,
+            home_status: HomeStatus::Reachable,
+            consent_source: ConsentSource::Read,
+            blocked,
+            person: Some(record),
+            receipt,
+        }
+    }
+
+    /// Returns the facts that a decision reads.
+    pub(in crate::service) fn request_facts(
+        &self,
+        caller: &VerifiedCaller,
+        anonymous_service: Service,
+    ) -> RequestFacts {
+        RequestFacts {
+            age_band: caller.age_band(),
+            age_assurance: caller.age_assurance(),
+            consent: self.consent,
+            toggle: self.toggle,
+            gpc: caller.gpc,
+            sensitive_consent: self.sensitive,
+            home_status: self.home_status,
+            ..RequestFacts::anonymous(caller.service_or(anonymous_service))
+        }
+    }
+
+    /// Adds the reason `HOME_UNREACHABLE` to a decision if the user's choices could not be read. The decision may
+    /// then grant less than the user chose. It names this reason itself only if it drops stored signals.
+    pub(in crate::service) fn annotate(&self, mut decision: Decision) -> Decision {
+        if is_planted(Mutant::WidenPack) {
+            decision.variant = AlgorithmVariant::ProfileFull;
+        }
+        if self.consent_source == ConsentSource::Unread {
+            decision.reasons.insert(ReasonCode::HomeUnreachable);
+        }
+        decision
+    }
+}
+
+impl UserAccess {
+    /// Loads the caller's context. Consent that is not fresh counts as `none`. At home, the replica may lag by at
+    /// most `consent_age_max`. Elsewhere, consent comes from a receipt, which home sends or the app carries.
+    pub(in crate::service) async fn load_user_context(
+        &self,
+        caller: &VerifiedCaller,
+        receipt: Option<&str>,
+        law: &ApplicableLaw,
+    ) -> Result<UserContext, Failure> {
+        if caller.verified.is_none() {
+            return Ok(UserContext::anonymous());
+        }
+        match &law.home.domain {
+            None => Ok(UserContext::anonymous()),
+            Some(home) if home == self.context.domain() => {
+                match self.load_home_context(caller, receipt, home).await? {
+                    Some(user) => Ok(user),
+                    None => Ok(self.consent_from_receipt(caller, receipt, home_domain(law))),
+                }
+            }
+            Some(home) => {
+                let asked = match (&caller.token, caller.home_unreachable) {
+                    (Some(token), false) => self.remote_domains.fetch_receipt(home, token).await,
+                    _ => None,
+                };
+                let facts = asked.and_then(|text| self.read_receipt(caller, &text, home));
+                Ok(match facts {
+                    Some(facts) => UserContext::from_receipt(facts, HomeStatus::Reachable),
+                    None => self.consent_from_receipt(caller, receipt, Some(home)),
+                })
+            }
+        }
+    }
+
+    /// Loads the context from this replica; `None` if the replica may be out of date. A fresh receipt names a
+    /// revision that the replica must have applied. So the choice in the user's receipt always counts.
+    async fn load_home_context(
+        &self,
+        caller: &VerifiedCaller,
+        receipt: Option<&str>,
+        home: &DomainId,
+    ) -> Result<Option<UserContext>, Failure> {
+        let Some((issuer, subject)) = caller.user_identity() else { return Ok(None) };
+        let key = self.shards.user_key(issuer, subject);
+        let shard = self.shards.shard_of(&key)?;
+        let (age_max, within) =
+            (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
+        if shard.group.ensure_fresh(age_max, within).await.is_err() {
+            return Ok(None);
+        }
+        let facts = receipt.and_then(|text| self.read_receipt(caller, text, home));
+        let timely = facts.filter(|facts| facts.freshness == ReceiptFreshness::Fresh);
+        if let Some(facts) = timely
+            && shard.group.wait_applied(facts.revision, within).await.is_err()
+        {
+            return Ok(None);
+        }
+        let record = shard.read_user(&key)?;
+        let open = self.context.open_local(&record)?;
+        let mut consent = open.consent.clone();
+        if is_planted(Mutant::StaleConsent) && consent.consent != Consent::None {
+            consent.consent = Consent::Granted;
+        }
+        let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
+        let receipt = self.issue_receipt(caller, &consent, &open.blocked_items);
+        Ok(Some(UserContext::from_home(&consent, blocked, record, receipt)))
+    }
+
+    /// Returns the context from the app's receipt. Without a valid receipt, the choices count as unread.
+    fn consent_from_receipt(
+        &self,
+        caller: &VerifiedCaller,
+        receipt: Option<&str>,
+        home: Option<&DomainId>,
+    ) -> UserContext {
+        let facts =
+            receipt.zip(home).and_then(|(text, home)| self.read_receipt(caller, text, home));
+        match facts {
+            Some(facts) => UserContext::from_receipt(facts, HomeStatus::Unreachable),
+            None => UserContext::home_unreachable(),
+        }
+    }
+
+    fn read_receipt(
+        &self,
+        caller: &VerifiedCaller,
+        text: &str,
+        home: &DomainId,
+    ) -> Option<ReceiptClaims> {
+        let (user_digest, audience) = caller.receipt_subject()?;
+        let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
+        let bundle = self.trust.current();
+        let keys = bundle.domains.iter().map(|(domain, trust)| (domain.clone(), trust.receipt_key));
+        let read = crate::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
+            text,
+            &holder,
+            self.context.now(),
+        );
+        read.inspect_err(|refusal| tracing::debug!(%refusal, "a receipt was rejected")).ok()
+    }
+}
+
+fn home_domain(law: &ApplicableLaw) -> Option<&DomainId> {
+    law.home.domain.as_ref()
+}
+
+/// Returns the part of the user's history that `granted` lets the ranking read. Blocked items are always in it.
+pub(in crate::service) fn build_history(
+    record: Option<&UserRecord>,
+    blocked: &[ItemId],
+    granted: SignalSet,
+) -> UserHistory {
+    let mut history = UserHistory { blocked: blocked.to_vec(), ..UserHistory::default() };
+    let Some(record) = record else { return history };
+    // A visitor's slice may have blocks that never reached home.
+    history.blocked.extend(record.blocked_items.iter().map(|block| block.item.clone()));
+    if granted.contains(Signal::Follows) {
+        history.follows.clone_from(&record.profile.follows);
+    }
+    if granted.contains(Signal::Explicit) {
+        history.explicit = to_past_interactions(&record.profile.explicit);
+        let interests = &record.interests;
+        history.interests = InterestProfile {
+            categories: interests.categories.iter().cloned().map(normalize_text).collect(),
+            creators: interests.creators.iter().cloned().map(normalize_text).collect(),
+            languages: interests.languages.iter().cloned().map(normalize_text).collect(),
+        };
+    }
+    if granted.contains(Signal::Behavior) {
+        history.behavior = to_past_interactions(&record.profile.behavior);
+        history.older_items.clone_from(&record.profile.older_items);
+    }
+    history
+}
+
+fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
+    let touch = |entry: &ProfileEntry| PastInteraction {
+        item: entry.item.clone(),
+        weight: entry.weight,
+        at: entry.at,
+    };
+    // Profiles from before log version 4 hold blocks. A block only takes its own item away.
+    entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()
+}

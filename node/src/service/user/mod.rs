@@ -1,0 +1,6 @@
+//! The services' way to a user: the shard, the consent and the profile, at home or abroad.
+
+pub(super) mod access;
+pub(super) mod context;
+pub(super) mod revision_tracker;
+pub(super) mod shards;

@@ -1,0 +1,256 @@
+//! The user's own controls: consent, interests, export and erasure.
+
+use std::sync::Arc;
+
+use bailiwick_auth::TokenScope;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::policy::{Consent, SensitiveConsent};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1::person_server::Person;
+use bailiwick_proto::{v1, validate};
+use tonic::{Request, Response};
+
+use super::caller::VerifiedCaller;
+use super::routes::RpcResult;
+use super::user::access::LocalUser;
+use super::{
+    DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,
+    UserAccess,
+};
+use crate::control::ControlState;
+use crate::users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
+
+/// Serves the user's own controls.
+pub struct UserService {
+    pub(crate) context: Arc<ServiceContext>,
+    pub(crate) users: Arc<UserAccess>,
+    pub(crate) revisions: Arc<RevisionTracker>,
+    pub(crate) erasures: Arc<ErasureService>,
+    pub(crate) events: Arc<EventService>,
+    pub(crate) control: Arc<ControlState>,
+    pub(crate) decisions: DecisionFinder,
+    pub(crate) event_scans: ScanQueue,
+}
+
+#[tonic::async_trait]
+impl Person for UserService {
+    async fn get_consent(&self, request: Request<v1::GetConsentRequest>) -> RpcResult<v1::Consent> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.read_consent(&caller, request).await?))
+    }
+
+    async fn put_consent(&self, request: Request<v1::PutConsentRequest>) -> RpcResult<v1::Consent> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.change_consent(&caller, &request).await?))
+    }
+
+    async fn get_interests(
+        &self,
+        request: Request<v1::GetInterestsRequest>,
+    ) -> RpcResult<v1::Interests> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.read_interests(&caller, request).await?))
+    }
+
+    async fn put_interests(
+        &self,
+        request: Request<v1::PutInterestsRequest>,
+    ) -> RpcResult<v1::Interests> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.change_interests(&caller, &request).await?))
+    }
+
+    async fn export(&self, request: Request<v1::ExportRequest>) -> RpcResult<v1::ExportResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        let user = self.users.require_local_user(&caller)?;
+        Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
+    }
+
+    async fn export_local(
+        &self,
+        request: Request<v1::ExportRequest>,
+    ) -> RpcResult<v1::ExportResponse> {
+        let (caller, request) = self.context.accept_for_method("Person/ExportLocal", request)?;
+        let user = self.users.locate_user(&caller)?;
+        let mut export = self.export_user_data(&caller, &user, &request).await?;
+        // Only home vouches for a consent.
+        export.consent.iter_mut().for_each(|consent| consent.receipt = None);
+        Ok(Response::new(export))
+    }
+
+    async fn move_home(&self, request: Request<v1::MoveRequest>) -> RpcResult<v1::MoveResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.move_user(&caller, &request).await?))
+    }
+
+    async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
+        let (caller, _) = self.context.accept(request)?;
+        Ok(Response::new(self.erasures.erase_user(&caller).await?))
+    }
+
+    async fn get_erasure(&self, request: Request<v1::GetErasureRequest>) -> RpcResult<v1::Erasure> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.erasures.report_erasure(&caller, &request).await?))
+    }
+}
+
+impl UserService {
+    async fn read_consent(
+        &self,
+        caller: &VerifiedCaller,
+        request: v1::GetConsentRequest,
+    ) -> Result<v1::Consent, Failure> {
+        let user = self.users.require_local_user(caller)?;
+        self.revisions.wait_for(request.revision.as_deref()).await?;
+        self.users.ensure_fresh(&user).await?;
+        let record = user.shard.read_user(&user.key)?;
+        let consent = self.context.open_local(&record)?.consent.clone();
+        Ok(self.consent_to_proto(caller, &user, &consent, None))
+    }
+
+    async fn change_consent(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::PutConsentRequest,
+    ) -> Result<v1::Consent, Failure> {
+        let change = validate::validate_consent(request)?;
+        require_guardian(caller, change.consent)?;
+        let user = self.users.require_local_user(caller)?;
+        let patch = ConsentPatch {
+            consent: change.consent,
+            sensitive: change.sensitive,
+            toggle: change.toggle,
+            asked_at: caller.asked_at,
+        };
+        let reader = user.shard.group.reader();
+        let builder = &user.shard.builder;
+        let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
+        let (committed, applied) = self.users.propose_with_retry(user.shard, build).await?;
+        let consent = applied.consent.unwrap_or_default();
+        // The receipt below is made here, so this replica must have the change.
+        user.shard
+            .group
+            .wait_applied(committed.log_index, self.context.time_limits.read_timeout)
+            .await?;
+        Ok(self.consent_to_proto(caller, &user, &consent, Some(committed.log_index)))
+    }
+
+    pub(super) fn consent_to_proto(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser<'_>,
+        consent: &ConsentState,
+        index: Option<u64>,
+    ) -> v1::Consent {
+        let group = &user.shard.group;
+        let index = index.unwrap_or_else(|| *group.reader().watch_applied_index().borrow());
+        let sensitive = match consent.sensitive {
+            // `na` says that nothing sensitive is known. It is no choice of the user.
+            SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
+            other => other,
+        };
+        v1::Consent {
+            consent: consent.consent.to_string(),
+            sensitive: sensitive.to_string(),
+            toggle: consent.toggle.to_string(),
+            revision: self.revisions.mint(group.id(), index),
+            receipt: self.users.issue_local_receipt(caller, user, consent),
+        }
+    }
+
+    async fn read_interests(
+        &self,
+        caller: &VerifiedCaller,
+        request: v1::GetInterestsRequest,
+    ) -> Result<v1::Interests, Failure> {
+        let user = self.users.require_local_user(caller)?;
+        self.revisions.wait_for(request.revision.as_deref()).await?;
+        self.users.ensure_fresh(&user).await?;
+        let record = user.shard.read_user(&user.key)?;
+        let interests = self.context.open_local(&record)?.interests.clone();
+        Ok(interests_to_proto(interests, None))
+    }
+
+    async fn change_interests(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::PutInterestsRequest,
+    ) -> Result<v1::Interests, Failure> {
+        let set = validate::validate_interests(request)?;
+        let user = self.users.require_local_user(caller)?;
+        let interests = DeclaredInterests {
+            categories: set.categories.into_iter().collect(),
+            creators: set.creators.into_iter().collect(),
+            languages: set.languages.into_iter().collect(),
+        };
+        let reader = user.shard.group.reader();
+        let builder = &user.shard.builder;
+        let when = || CommandTime { asked_at: caller.asked_at, proposed_at: self.context.now() };
+        let build = || builder.put_interests(reader, &user.key, &interests, when());
+        let (committed, _) = self.users.propose_with_retry(user.shard, build).await?;
+        let revision = self.revisions.mint(user.shard.group.id(), committed.log_index);
+        Ok(interests_to_proto(interests, revision))
+    }
+
+    /// Signs a consent receipt for a node of another domain, which shows the user's own token.
+    pub(super) async fn receipt_for_token(&self, token: &str) -> Result<String, Failure> {
+        let caller = self.context.caller_from_token(token)?;
+        let user = self.users.require_local_user(&caller)?;
+        self.users.ensure_fresh(&user).await?;
+        let record = user.shard.read_user(&user.key)?;
+        let consent = self.context.open_local(&record)?.consent.clone();
+        let receipt = self.users.issue_local_receipt(&caller, &user, &consent);
+        receipt.ok_or_else(|| Failure::new(ErrorKind::Broken, "no receipt could be signed"))
+    }
+
+    /// Records that `domain` holds a visitor's slice of the token's user.
+    pub(super) async fn record_visitor_slice(
+        &self,
+        token: &str,
+        domain: &DomainId,
+    ) -> Result<(), Failure> {
+        let caller = self.context.caller_from_token(token)?;
+        caller.require_scope(TokenScope::Events)?;
+        let user = self.users.require_local_user(&caller)?;
+        self.record_slice(&user, domain).await
+    }
+
+    /// Records that an erasure of the user must reach `domain`.
+    pub(super) async fn record_slice(
+        &self,
+        user: &LocalUser<'_>,
+        domain: &DomainId,
+    ) -> Result<(), Failure> {
+        let reader = user.shard.group.reader();
+        let builder = &user.shard.builder;
+        let build = || builder.record_slice(reader, &user.key, domain, self.context.now());
+        self.users.propose_with_retry(user.shard, build).await.map(|_| ())
+    }
+}
+
+/// Checks that parental consent comes with a guardian's token. A child can't give it.
+fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result<(), Failure> {
+    let is_guardian = caller.verified.as_ref().is_some_and(|verified| verified.child.is_some());
+    if is_guardian || consent != Some(Consent::Parental) {
+        return Ok(());
+    }
+    let words = "parental consent needs a guardian's token (scope guardian, claim child)";
+    Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, words) })
+}
+
+pub(super) fn interests_to_proto(
+    interests: DeclaredInterests,
+    revision: Option<String>,
+) -> v1::Interests {
+    v1::Interests {
+        categories: interests.categories,
+        creators: interests.creators,
+        languages: interests.languages,
+        revision,
+    }
+}
+
+pub(super) fn time_to_rfc3339(at: UnixMillis) -> Option<String> {
+    jiff::Timestamp::from_millisecond(at.0).ok().map(|t| t.to_string())
+}

@@ -1,0 +1,161 @@
+//! Events without a link to their user. They leave counters, and marks that lose their meaning with the day's
+//! salt.
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_proto::store::{
+    AggregateBody, AggregateEvent, AggregateEvents, SaltRow, UsersRefusal,
+};
+use prost::Message as _;
+
+use crate::cluster::clock_monitor::RIGHT_CLOCK_SKEW_MS_MAX;
+use crate::crypto::{DEFAULT_TENANT, DataKey};
+use crate::users::rows::command_batch::CommandBatch;
+use crate::users::rows::counters::{CountedUser, count_user, day_of};
+use crate::users::rows::event::check_event_count;
+use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::users::rows::schema::{FORMAT, UsersRowKind, mark_key};
+
+/// The number of bytes of a mark.
+const MARK_BYTES: usize = 16;
+/// The most expired marks that one command deletes. Their salt is deleted at once, so the marks mean nothing
+/// any more.
+const EXPIRED_MARKS_MAX: usize = 4096;
+
+/// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
+pub(in crate::users) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let day = change.day;
+    if day_of(now) != Some(day) {
+        return Err(
+            CommandRefusal::malformed(format!("day {day} is not the day of the command")).into()
+        );
+    }
+    let salt = salt_for_day(batch, change)?;
+    let events = open_events(batch, change, &salt)?;
+    delete_expired_marks(batch, day);
+    let mut outcome = CommandOutcome::default();
+    for (event, item) in &events {
+        if !insert_mark(batch, day, &event.event_mark)? {
+            outcome.duplicates += 1;
+            continue;
+        }
+        outcome.accepted += 1;
+        if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
+            count_user(batch, item, &CountedUser::AnonymousOnDay(day), event.weight, now)?;
+        }
+    }
+    Ok(outcome)
+}
+
+/// Decodes the outcome of a command that [`crate::users::CommandBuilder::record_anonymous_events`] built. The builder
+/// has checked the events. So if a group calls the command malformed, only its day is wrong: midnight has passed. The
+/// command must then be built again.
+///
+/// # Errors
+/// [`CommandRefusal`] if the command changed nothing.
+pub fn decode_anonymous_outcome(outcome: &[u8]) -> Result<CommandOutcome, CommandRefusal> {
+    CommandOutcome::decode(outcome).map_err(|refusal| match refusal.code {
+        UsersRefusal::Malformed => CommandRefusal::wrong_salt(refusal.reason),
+        _ => refusal,
+    })
+}
+
+/// Returns the time for which to build a command on its `attempt`th try, from 0. Around midnight, the leader's clock
+/// may be on another day than this node's. The second and the third try cover both neighboring days.
+#[must_use]
+pub fn retry_time(now: UnixMillis, attempt: usize) -> UnixMillis {
+    match attempt % 3 {
+        0 => now,
+        1 => now.plus_ms(RIGHT_CLOCK_SKEW_MS_MAX),
+        _ => now.plus_ms(-RIGHT_CLOCK_SKEW_MS_MAX),
+    }
+}
+
+/// Returns the day's salt. On a new day, the command's salt becomes the day's salt. Later commands must bring
+/// that one.
+fn salt_for_day(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+) -> Result<DataKey, ApplyError> {
+    let wrapped =
+        change.salt.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
+    let key = UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]);
+    let stored: Option<SaltRow> = batch.get_plain(&key)?;
+    match &stored {
+        Some(row) if row.day > change.day => {
+            return Err(CommandRefusal::wrong_salt(format!("day {} is over", change.day)).into());
+        }
+        Some(row) if row.day == change.day && row.salt.as_ref() != Some(wrapped) => {
+            return Err(
+                CommandRefusal::wrong_salt(format!("day {} has another salt", change.day)).into()
+            );
+        }
+        _ => (),
+    }
+    let salt = batch.cipher.unwrap_salt(change.day, wrapped)?;
+    if stored.is_none_or(|row| row.day < change.day) {
+        let row = SaltRow { format: FORMAT, day: change.day, salt: Some(wrapped.clone()) };
+        batch.put_plain(key, &row)?;
+    }
+    Ok(salt)
+}
+
+fn open_events(
+    batch: &CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+    salt: &DataKey,
+) -> Result<Vec<(AggregateEvent, ItemId)>, ApplyError> {
+    let sealed =
+        change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
+    let plain = salt.open_body(&batch.cipher.day_context(change.day), sealed)?;
+    let body = AggregateBody::decode(plain.as_slice())
+        .map_err(|_| CommandRefusal::malformed("the events could not be read"))?;
+    check_event_count(body.events.len())?;
+    let checked =
+        body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
+    Ok(checked.collect::<Result<_, CommandRefusal>>()?)
+}
+
+fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
+    if event.person_mark.len() != MARK_BYTES || event.event_mark.len() != MARK_BYTES {
+        return Err(CommandRefusal::malformed(format!("a mark has {MARK_BYTES} bytes")));
+    }
+    if !(0.0..=1.0).contains(&event.weight) {
+        return Err(CommandRefusal::malformed("a weight is not within 0 and 1"));
+    }
+    ItemId::new(event.item.as_str()).map_err(|error| CommandRefusal::malformed(error.to_string()))
+}
+
+/// Sets a mark. Returns whether it is new.
+fn insert_mark(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    mark: &[u8],
+) -> Result<bool, ApplyError> {
+    let key = mark_key(day, mark);
+    if batch.contains_key(&key) {
+        return Ok(false);
+    }
+    batch.put(key, Vec::new()).map(|()| true)
+}
+
+fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) {
+    let old = batch.stored_keys(&mark_key(0, &[]), &mark_key(day, &[]), EXPIRED_MARKS_MAX);
+    old.into_iter().for_each(|key| batch.delete(key.to_vec()));
+}
+
+/// Returns two marks under a day's salt: one of the user at the item, and one of the event.
+pub(super) fn event_marks(
+    salt: &DataKey,
+    user: &[u8; 32],
+    item: &str,
+    event: &str,
+) -> [[u8; 16]; 2] {
+    [
+        salt.keyed_hash("person", &[user, item.as_bytes()]),
+        salt.keyed_hash("event", &[user, event.as_bytes()]),
+    ]
+}

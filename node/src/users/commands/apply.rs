@@ -1,0 +1,226 @@
+//! Applies one command of a users group: from its bytes to the rows it writes.
+
+use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_proto::store::person_body::Change as Body;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{
+    ConsentChange, ConsentRow, InterestsRow, KeyRow, LinkedEvents, PersonBody, PersonChange,
+    SliceNote, SlicesRow, UsersCommand, UsersRefusal, WrappedKey,
+};
+use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
+use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+
+use super::{anonymous_events, erase, user_events};
+use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::users::rows::command_batch::{CommandBatch, CommandWrites};
+use crate::users::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::users::rows::row_cipher::RowCipher;
+use crate::users::rows::schema::{FORMAT, UsersRowKind};
+use crate::users::rows::tombstone::{ErasureRecord, tombstone_key};
+
+/// The most domains that may hold a slice of one user.
+const SLICES_MAX: usize = 256;
+
+/// Decodes a command, and checks that this version knows its format and tenant.
+pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
+    let command = UsersCommand::decode(command)
+        .map_err(|_| CommandRefusal::malformed("the command could not be read"))?;
+    match command.format {
+        0 => Err(CommandRefusal::malformed("the command has no format")),
+        found if found > FORMAT => Err(CommandRefusal::newer_format(found, FORMAT)),
+        _ if command.tenant != DEFAULT_TENANT => {
+            Err(CommandRefusal::malformed(format!("tenant {} is not known", command.tenant)))
+        }
+        _ if command.change.is_none() => Err(CommandRefusal::unknown_change()),
+        _ if command.at_ms < 0 => {
+            Err(CommandRefusal::malformed("the command's time is before 1970"))
+        }
+        _ => Ok(command),
+    }
+}
+
+/// Computes the writes and the outcome of a command. It reads rows and changes none.
+pub(in crate::users) fn apply_command(
+    cipher: &RowCipher,
+    at: CommandPosition,
+    command: &[u8],
+    view: &StateView<'_>,
+) -> Result<(CommandWrites, CommandOutcome), ApplyError> {
+    let command = decode_command(command).inspect_err(|refusal| {
+        if refusal.code == UsersRefusal::Newer {
+            CommandDecodeError::Newer.halt_if_newer(at, view);
+        }
+    })?;
+    let now = UnixMillis(command.at_ms);
+    let mut batch = CommandBatch::new(cipher, view, at);
+    let outcome = match command.change {
+        Some(Change::Person(change)) => change_user(&mut batch, &change, now),
+        Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, &change, now),
+        Some(Change::Erase(change)) => erase::apply(&mut batch, &change, now),
+        Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, &change, now),
+        None => Err(CommandRefusal::unknown_change().into()),
+    };
+    let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
+    if is_newer && at.log_version >= LogVersion::THIRD {
+        CommandDecodeError::Newer.halt_if_newer(at, view);
+    }
+    Ok((batch.into_writes(), outcome?))
+}
+
+fn change_user(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &PersonChange,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let user = parse_user_key(&change.row_key)?;
+    let erasure =
+        ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
+    erasure.check_epoch(change)?;
+    let (proposed_key, body) = unseal_change(batch.cipher, &user, change)?;
+    let asked_at = UnixMillis(change.asked_ms);
+    let missing = || ApplyError::from(CommandRefusal::unknown_change());
+    let body = body.change.ok_or_else(missing)?;
+    if let Body::Events(events) = &body {
+        return record_events(batch, &user, proposed_key, events, (&erasure, asked_at, now));
+    }
+    erasure.check_not_erased_since(asked_at)?;
+    let key = proposed_key.resolve_key(batch, &user)?;
+    match body {
+        Body::Consent(change) => put_consent(batch, &user, &key, &change, now),
+        Body::Interests(row) => put_interests(batch, &user, &key, row),
+        Body::Slice(note) => record_slice(batch, &user, &key, &note),
+        Body::Events(_) => Ok(CommandOutcome::default()),
+    }
+}
+
+pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
+    let bytes: Result<[u8; 32], _> = bytes.try_into();
+    bytes.map(UserKey::from_bytes).map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
+}
+
+/// The data key that a command brings.
+struct ProposedKey {
+    wrapped_key: WrappedKey,
+    data_key: DataKey,
+}
+
+impl ProposedKey {
+    /// Returns the data key that seals the user's rows. If the user has none yet, the command's key becomes the
+    /// user's key.
+    fn resolve_key(
+        self,
+        batch: &mut CommandBatch<'_, '_>,
+        user: &UserKey,
+    ) -> Result<DataKey, ApplyError> {
+        let at = UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user);
+        let stored = batch.get(&at).map(|row| RowCipher::decode_wrapped_key(&row)).transpose()?;
+        match stored {
+            Some(stored) if stored == self.wrapped_key => {}
+            Some(stored) => return Ok(batch.cipher.unwrap_data_key(user, &stored)?),
+            None => {
+                batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key) })?;
+            }
+        }
+        Ok(self.data_key)
+    }
+}
+
+/// Unwraps the command's data key, and opens the body with it.
+fn unseal_change(
+    cipher: &RowCipher,
+    user: &UserKey,
+    change: &PersonChange,
+) -> Result<(ProposedKey, PersonBody), ApplyError> {
+    let wrapped = change.key.clone().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+    let sealed =
+        change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
+    let key = cipher.unwrap_data_key(user, &wrapped)?;
+    let plain = key.open_body(&cipher.body_context(user), sealed)?;
+    let body = PersonBody::decode(plain.as_slice())
+        .map_err(|_| CommandRefusal::malformed("the body could not be read"))?;
+    Ok((ProposedKey { wrapped_key: wrapped, data_key: key }, body))
+}
+
+/// Records the events, except those from before an erasure.
+fn record_events(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    proposed_key: ProposedKey,
+    events: &LinkedEvents,
+    (erasure, asked_at, now): (&ErasureRecord, UnixMillis, UnixMillis),
+) -> Result<CommandOutcome, ApplyError> {
+    let events_sent = user_events::parse_events(events, now)?;
+    let sent = events_sent.len();
+    let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
+    let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
+    // Events from before the erasure must not create the user again.
+    if remaining.is_empty() && erased > 0 {
+        return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
+    }
+    let key = proposed_key.resolve_key(batch, user)?;
+    let outcome = user_events::apply(batch, user, &key, &remaining, events, now)?;
+    Ok(CommandOutcome { erased, ..outcome })
+}
+
+fn put_consent(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    change: &ConsentChange,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let patch = ConsentPatch::from_change(change)?;
+    let at = UsersRowKind::Consent.user_row_key(DEFAULT_TENANT, user);
+    let row: Option<ConsentRow> = batch.get_sealed(key, &at)?;
+    let before = row.as_ref().map(ConsentState::from_row).transpose();
+    let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
+    let before = before.unwrap_or_default();
+    let after = before.apply_patch(&patch, batch.log_index(), now)?;
+    if after != before {
+        batch.put_sealed(key, at, &after.to_row())?;
+    }
+    Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
+}
+
+fn put_interests(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    row: InterestsRow,
+) -> Result<CommandOutcome, ApplyError> {
+    let row = DeclaredInterests::from(row).to_row()?;
+    batch.put_sealed(key, UsersRowKind::Interests.user_row_key(DEFAULT_TENANT, user), &row)?;
+    Ok(CommandOutcome::default())
+}
+
+/// Records that a domain holds a slice of the user. A repeated note changes nothing.
+fn record_slice(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    note: &SliceNote,
+) -> Result<CommandOutcome, ApplyError> {
+    let domain = DomainId::new(note.domain.as_str())
+        .map_err(|error| CommandRefusal::malformed(error.to_string()))?;
+    if domain == *batch.cipher.home() {
+        return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
+    }
+    let at = UsersRowKind::Slices.user_row_key(DEFAULT_TENANT, user);
+    let mut row: SlicesRow = batch.get_sealed(key, &at)?.unwrap_or_default();
+    if row.domains.contains(&note.domain) {
+        return Ok(CommandOutcome::default());
+    }
+    row.format = FORMAT;
+    row.domains.push(note.domain.clone());
+    row.domains.sort();
+    if row.domains.len() > SLICES_MAX {
+        return Err(CommandRefusal::limit_exceeded(format!(
+            "over {SLICES_MAX} domains hold a slice"
+        ))
+        .into());
+    }
+    batch.put_sealed(key, at, &row)?;
+    Ok(CommandOutcome::default())
+}

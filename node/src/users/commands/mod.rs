@@ -1,0 +1,7 @@
+//! The commands of a users group: the builder that seals them, and the rules that apply them.
+
+pub(super) mod anonymous_events;
+pub(crate) mod apply;
+pub(super) mod builder;
+pub(super) mod erase;
+pub(super) mod user_events;

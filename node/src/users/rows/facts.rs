@@ -1,0 +1,131 @@
+//! The facts that the app last sent about a user, with events linked to that user.
+
+use bailiwick_core::ids::{IdError, Jurisdiction};
+use bailiwick_core::policy::{
+    AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
+    Service,
+};
+use bailiwick_proto::store::{DecisionFacts, FactsRow};
+use bailiwick_raft::types::LogVersion;
+
+use super::command_batch::CommandBatch;
+use super::consent::ConsentState;
+use super::outcome::{ApplyError, CommandRefusal};
+use super::schema::{FORMAT, UsersRowKind};
+use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+
+/// The facts that a decision was based on, without the choices that the user may have changed since.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRequestFacts {
+    /// The user's home jurisdiction.
+    pub home: Jurisdiction,
+    /// The place where the request was made.
+    pub location: Jurisdiction,
+    /// The kind of service.
+    pub service: Service,
+    /// The user's age band.
+    pub age_band: AgeBand,
+    /// The certainty of the age.
+    pub age_assurance: AgeAssurance,
+    /// Whether the global privacy control was sent.
+    pub gpc: GlobalPrivacyControl,
+}
+
+impl StoredRequestFacts {
+    /// Returns the facts as protobuf, for commands, rows and files.
+    #[must_use]
+    pub fn to_proto(&self) -> DecisionFacts {
+        DecisionFacts {
+            home: self.home.as_str().to_owned(),
+            location: self.location.as_str().to_owned(),
+            service: self.service.as_str().to_owned(),
+            age_band: self.age_band.as_str().to_owned(),
+            age_assurance: (self.age_assurance != AgeAssurance::Declared)
+                .then(|| self.age_assurance.to_string()),
+            gpc: self.gpc == GlobalPrivacyControl::Sent,
+        }
+    }
+
+    /// Returns the facts in the words that all replicas of a log know. Before version 4, a guessed adult age is unknown.
+    #[must_use]
+    pub fn for_log_version(&self, version: LogVersion) -> Self {
+        let mut facts = self.clone();
+        if version < LogVersion::FOURTH {
+            if (self.age_band, self.age_assurance) == (AgeBand::Adult, AgeAssurance::None) {
+                facts.age_band = AgeBand::Unknown;
+            }
+            if self.service == Service::VideoOnDemand {
+                facts.service = Service::General;
+            }
+            facts.age_assurance = AgeAssurance::Declared;
+        }
+        facts
+    }
+
+    /// Reads the facts from protobuf. A value that this version doesn't know is an error, never a guess.
+    ///
+    /// # Errors
+    /// An invalid place or an unknown value.
+    pub fn from_proto<E: From<IdError> + From<ParseEnumError>>(
+        message: &DecisionFacts,
+    ) -> Result<Self, E> {
+        Ok(Self {
+            home: Jurisdiction::new(message.home.as_str())?,
+            location: Jurisdiction::new(message.location.as_str())?,
+            service: message.service.parse()?,
+            age_band: message.age_band.parse()?,
+            age_assurance: message
+                .age_assurance
+                .as_deref()
+                .map_or(Ok(AgeAssurance::Declared), str::parse)?,
+            gpc: if message.gpc {
+                GlobalPrivacyControl::Sent
+            } else {
+                GlobalPrivacyControl::Absent
+            },
+        })
+    }
+
+    /// Returns the input of a decision at home, with the user's current choices.
+    #[must_use]
+    pub fn to_request_facts(&self, consent: &ConsentState) -> RequestFacts {
+        RequestFacts {
+            age_band: self.age_band,
+            age_assurance: self.age_assurance,
+            consent: consent.consent,
+            toggle: consent.toggle,
+            gpc: self.gpc,
+            sensitive_consent: consent.sensitive,
+            ..RequestFacts::anonymous(self.service)
+        }
+    }
+}
+
+/// Stores the newest facts. If a command brings none, the stored facts stay.
+pub(in crate::users) fn store_facts(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    facts: Option<&DecisionFacts>,
+) -> Result<(), ApplyError> {
+    let Some(facts) = facts else { return Ok(()) };
+    StoredRequestFacts::from_proto::<CommandRefusal>(facts)?;
+    let at = UsersRowKind::Facts.user_row_key(DEFAULT_TENANT, user);
+    let row = FactsRow { format: FORMAT, facts: Some(facts.clone()) };
+    match batch.get_sealed::<FactsRow>(key, &at)? {
+        Some(stored) if stored == row => Ok(()),
+        _ => batch.put_sealed(key, at, &row),
+    }
+}
+
+impl From<IdError> for CommandRefusal {
+    fn from(error: IdError) -> Self {
+        Self::malformed(error.to_string())
+    }
+}
+
+impl From<ParseEnumError> for CommandRefusal {
+    fn from(error: ParseEnumError) -> Self {
+        Self::malformed(error.to_string())
+    }
+}

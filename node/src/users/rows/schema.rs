@@ -1,0 +1,188 @@
+//! The schema of a users group: all kinds of rows.
+
+use bailiwick_core::ids::ItemId;
+
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+
+/// The version of the group's commands and rows.
+pub const FORMAT: u32 = 1;
+/// The most bytes of a message in a row. The rest of the row's limit is for sealing.
+pub const ROW_BYTES_MAX: usize = 60 << 10;
+/// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
+/// of the item chooses the part.
+pub const BLOCK_PARTS: u8 = 32;
+
+/// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
+/// the user's key comes next (32 bytes).
+///
+/// `*` marks values that are sealed under the user's data key. An id is a hash keyed with that data key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum UsersRowKind {
+    /// user -> `KeyRow`: the wrapped data key.
+    Key = b'k',
+    /// user -> `ConsentRow`*
+    Consent = b'c',
+    /// user -> `FactsRow`*: the facts that decide whether training may use the user's data.
+    Facts = b'a',
+    /// user -> `InterestsRow`*
+    Interests = b'i',
+    /// user -> `ProfileRow`*
+    Profile = b'p',
+    /// user, part -> `BlocksRow`*
+    Blocks = b'b',
+    /// user -> `SlicesRow`*
+    Slices = b'v',
+    /// user, id of an event -> `EventRow`*
+    Event = b'e',
+    /// user, id of an item -> empty: the user is counted for the item.
+    ItemUser = b'f',
+    /// item -> `CounterRow`, in plain text: it counts users and names none.
+    Counter = b'n',
+    /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
+    Salt = b's',
+    /// day, mark -> empty. A mark keyed with the day's salt was seen that day. A mark keyed with a tombstone's
+    /// key is the id of an event that was erased the day before.
+    Mark = b'm',
+    /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
+    Tombstone = b't',
+    /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
+    Erasure = b'r',
+}
+
+impl UsersRowKind {
+    /// All kinds.
+    pub const ALL: [Self; 14] = [
+        Self::Key,
+        Self::Consent,
+        Self::Facts,
+        Self::Interests,
+        Self::Profile,
+        Self::Blocks,
+        Self::Slices,
+        Self::Event,
+        Self::ItemUser,
+        Self::Counter,
+        Self::Salt,
+        Self::Mark,
+        Self::Tombstone,
+        Self::Erasure,
+    ];
+
+    /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
+    #[must_use]
+    pub fn is_erasable(self) -> bool {
+        match self {
+            Self::Key
+            | Self::Consent
+            | Self::Facts
+            | Self::Interests
+            | Self::Profile
+            | Self::Blocks
+            | Self::Slices
+            | Self::Event
+            | Self::ItemUser => true,
+            Self::Counter | Self::Salt | Self::Mark | Self::Tombstone | Self::Erasure => false,
+        }
+    }
+
+    /// Returns the kind of a row by its key.
+    #[must_use]
+    pub fn from_key(key: &[u8]) -> Option<Self> {
+        let first = *key.first()?;
+        Self::ALL.into_iter().find(|kind| *kind as u8 == first)
+    }
+
+    /// Returns the key of a row of this kind.
+    #[must_use]
+    pub fn row_key(self, tenant: u32, parts: &[&[u8]]) -> Vec<u8> {
+        let mut key = Vec::with_capacity(64);
+        key.push(self as u8);
+        key.extend(tenant.to_be_bytes());
+        parts.iter().for_each(|part| key.extend_from_slice(part));
+        key
+    }
+
+    /// Returns the key of a user's row of this kind, or the common prefix if there are several rows.
+    #[must_use]
+    pub fn user_row_key(self, tenant: u32, user: &UserKey) -> Vec<u8> {
+        self.row_key(tenant, &[user.as_bytes()])
+    }
+}
+
+/// Returns the item of a counter's key.
+pub(in crate::users) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
+    let text = std::str::from_utf8(key.get(5..)?).ok()?;
+    (UsersRowKind::from_key(key)? == UsersRowKind::Counter).then(|| ItemId::new(text).ok())?
+}
+
+/// A message that is the root of a row and carries its version.
+pub(in crate::users) trait VersionedRow: prost::Message + Default {
+    /// The name of the row in error messages.
+    const WHAT: &'static str;
+    /// Returns the version that the row was written with.
+    fn format(&self) -> u32;
+}
+
+macro_rules! roots {
+    ($($name:ident: $what:literal),* $(,)?) => {$(
+        impl VersionedRow for bailiwick_proto::store::$name {
+            const WHAT: &'static str = $what;
+            fn format(&self) -> u32 {
+                self.format
+            }
+        }
+    )*};
+}
+roots! {
+    KeyRow: "a key row",
+    SealedRow: "a sealed row",
+    ConsentRow: "a consent row",
+    FactsRow: "a facts row",
+    InterestsRow: "an interests row",
+    ProfileRow: "a profile row",
+    BlocksRow: "a blocks row",
+    SlicesRow: "a slices row",
+    EventRow: "an event row",
+    CounterRow: "a counter row",
+    SaltRow: "a salt row",
+    TombstoneRow: "a tombstone",
+    ErasureRow: "an erasure's row",
+}
+
+/// Returns the key of an erasure's row, by the hash of the receipt's id.
+pub(in crate::users) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
+    UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[receipt])
+}
+
+/// Returns the key of a mark. Marks are deleted with their day.
+pub(in crate::users) fn mark_key(day: u32, mark: &[u8]) -> Vec<u8> {
+    UsersRowKind::Mark.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), mark])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn kinds_have_letters_of_their_own() {
+        let letters: BTreeSet<u8> = UsersRowKind::ALL.iter().map(|kind| *kind as u8).collect();
+        assert_eq!(letters.len(), UsersRowKind::ALL.len());
+        for kind in UsersRowKind::ALL {
+            assert_eq!(UsersRowKind::from_key(&kind.row_key(0, &[b"x"])), Some(kind));
+        }
+        assert_eq!(UsersRowKind::from_key(b"z"), None);
+    }
+
+    #[test]
+    fn a_counter_key_names_its_item() {
+        let key = UsersRowKind::Counter.row_key(0, &[b"318"]);
+        assert_eq!(
+            counter_key_to_item(&key).map(|i| i.as_str().to_owned()).as_deref(),
+            Some("318")
+        );
+        assert_eq!(counter_key_to_item(&UsersRowKind::ItemUser.row_key(0, &[b"318"])), None);
+    }
+}
