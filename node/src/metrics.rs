@@ -11,10 +11,10 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use crate::authority::RefusalKind;
 use crate::cluster::RaftGroup;
 use crate::crypto::KeyRing as _;
 use crate::index_sync::GenerationEvent;
+use crate::proofs::RefusalKind;
 use crate::service::ClusterService;
 use crate::start::NodeComponents;
 

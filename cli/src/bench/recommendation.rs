@@ -17,8 +17,9 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::SlateObjectives;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_node::catalog::{CatalogView, ItemCatalog};
+use bailiwick_node::models::tune_index;
 use bailiwick_node::recommend::{
-    PastInteraction, RecommendationInput, UserHistory, recommend_items, tune_index,
+    PastInteraction, RecommendationInput, UserHistory, recommend_items,
 };
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{self, RecommendQuery};

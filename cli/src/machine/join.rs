@@ -13,7 +13,7 @@ use bailiwick_ledger::{OWNERS_FILE, sha256_hex};
 use bailiwick_net::certificates::{NewKey, write_credentials};
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_net::{ProcessIdentity, ProcessRole, TlsCredentials, TrustBundle};
-use bailiwick_node::operations::ISSUER_DIR;
+use bailiwick_node::machine::ISSUER_DIR;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};

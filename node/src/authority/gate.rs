@@ -19,13 +19,12 @@ use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
-use super::proofs::KEY_ROW_PREFIX;
 use super::sender::{KnownMember, check_sender};
-use super::{RefusalCounters, RefusalKind};
 use crate::catalog::{check_catalog_proposal, decode_catalog_command};
 use crate::cluster::{HEALTHY_AGE_MAX, RaftGroup, RaftGroups};
 use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
 use crate::environment::Clock;
+use crate::proofs::{KEY_ROW_PREFIX, RefusalCounters, RefusalKind};
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
 

@@ -4,15 +4,11 @@
 //!
 //! - [`MessageGate`] looks at a message before Raft sees it. It may use local knowledge, such as `trust.toml`. For Raft
 //!   a refused message is a lost one, so replicas can't come to differ.
-//! - The ledger and [`ProofCheckingMachine`] judge a command when it is applied, by the log alone.
+//! - The ledger and [`crate::proofs`] judge a command when it is applied, by the log alone.
 
 mod gate;
 mod log_order;
-mod proofs;
-mod refusals;
 mod sender;
 
+pub use crate::proofs::{RefusalCounters, RefusalKind};
 pub use gate::MessageGate;
-pub use proofs::ProofCheckingMachine;
-pub(crate) use proofs::{KEY_ROW_PREFIX, open_proven_command};
-pub use refusals::{RefusalCounters, RefusalKind};

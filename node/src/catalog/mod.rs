@@ -3,11 +3,13 @@
 mod index_manifest;
 mod inner;
 mod machine;
+mod proof_check;
 mod rows;
 mod view;
 
 pub use index_manifest::check_catalog_proposal;
 pub use machine::{CatalogMachine, decode_catalog_command};
+pub use proof_check::ProofCheckingMachine;
 pub use rows::{FORMAT, record_to_row, row_to_metadata, space_to_row};
 pub use view::{CatalogView, ItemCatalog, ItemIndexError};
 

@@ -204,6 +204,11 @@ impl RaftGroup {
         self.outlast_handover(within, attempt).await
     }
 
+    /// Notes that the leader has just sent something.
+    pub(crate) fn hear_leader(&self) {
+        self.freshness.hear_leader();
+    }
+
     /// Returns whether the leader was heard at its last pulse. A leader counts once its quorum has confirmed it.
     pub(crate) fn has_live_leader(&self) -> bool {
         self.freshness.was_leader_heard(pulse_of(&self.id) * 3 / 2)

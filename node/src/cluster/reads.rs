@@ -41,7 +41,7 @@ impl RaftGroup {
     }
 
     /// Answers a follower, from this leader's last confirmation if that is young enough.
-    pub(super) async fn answer_read_index(
+    pub(crate) async fn answer_read_index(
         &self,
         asked: &ReadIndex,
         within: Duration,

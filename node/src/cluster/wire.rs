@@ -15,13 +15,13 @@ use bailiwick_proto::export::GlobalGroupFrame;
 use bytes::Bytes;
 
 /// The bytes of one message of a group. The type says which peers may get them.
-pub(super) enum GroupFrame {
+pub(crate) enum GroupFrame {
     Wide(GlobalGroupFrame),
     Pinned(Pinned<Bytes>),
 }
 
 impl GroupFrame {
-    pub(super) fn new(group: &GroupId, bytes: Bytes) -> Self {
+    pub(crate) fn new(group: &GroupId, bytes: Bytes) -> Self {
         match (group.pinned_to(), GlobalGroupFrame::new(group, bytes.clone())) {
             (None, Ok(frame)) => Self::Wide(frame),
             (Some(home), _) => Self::Pinned(Pinned::new(home.clone(), bytes)),
@@ -30,14 +30,14 @@ impl GroupFrame {
         }
     }
 
-    pub(super) fn new_reply(group: &GroupId, bytes: Bytes) -> RpcReply {
+    pub(crate) fn new_reply(group: &GroupId, bytes: Bytes) -> RpcReply {
         match Self::new(group, bytes) {
             Self::Wide(frame) => RpcReply::exported(&frame),
             Self::Pinned(bytes) => RpcReply::Pinned(bytes),
         }
     }
 
-    pub(super) async fn send(&self, sender: &mut AnySender) -> Result<(), StreamError> {
+    pub(crate) async fn send(&self, sender: &mut AnySender) -> Result<(), StreamError> {
         match self {
             Self::Wide(frame) => sender.send(frame).await,
             Self::Pinned(bytes) => sender.send_pinned(bytes).await,
@@ -46,7 +46,7 @@ impl GroupFrame {
 }
 
 /// Calls a method of `group` at `peer`.
-pub(super) async fn call_peer(
+pub(crate) async fn call_peer(
     mesh: &Mesh,
     peer: &NodeId,
     method: RpcMethod,
@@ -89,7 +89,7 @@ fn placement_error(
 }
 
 /// Opens a long-lived stream. A snapshot gets a bulk stream on a connection of its own.
-pub(super) async fn open_stream(
+pub(crate) async fn open_stream(
     mesh: &Mesh,
     peer: &NodeId,
     method: RpcMethod,

@@ -26,7 +26,7 @@ use super::proposal::needs_sixth_version;
 use super::state::ControlState;
 use super::unsigned::{self, WrittenRow};
 use super::{SnapshotAudit, learning};
-use crate::authority::{RefusalCounters, RefusalKind, open_proven_command};
+use crate::proofs::{RefusalCounters, RefusalKind, open_proven_command};
 
 /// The version of the control group's commands and rows.
 pub const FORMAT: u32 = 1;

@@ -1,7 +1,6 @@
 //! The state machine of the `control` group, which every node replicates. It holds packs, nodes, domains,
 //! versions, training runs and models. This state is small, and kept apart from items and users.
 
-mod client;
 mod learning;
 mod machine;
 mod proposal;
@@ -10,7 +9,6 @@ mod state;
 mod unsigned;
 
 pub use bailiwick_ledger::{DomainRecord, NodeRecord};
-pub use client::ControlClient;
 pub use learning::{
     OptionOutOfBounds, check_options, cost_of_run, recent_privacy_costs, total_privacy_cost,
 };

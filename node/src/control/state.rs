@@ -17,7 +17,7 @@ use parking_lot::RwLock;
 use prost::Message as _;
 
 use super::learning::adopt_shared_row;
-use crate::authority::KEY_ROW_PREFIX;
+use crate::proofs::KEY_ROW_PREFIX;
 
 /// The number of rows read at a time.
 const ROWS_PER_PAGE: usize = 500;

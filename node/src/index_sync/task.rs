@@ -21,7 +21,7 @@ use super::{GenerationError, GenerationEvent, IndexSync, file};
 use crate::blobs::BlobId;
 use crate::catalog::FORMAT;
 use crate::cluster::RaftGroup;
-use crate::recommend::tune_index;
+use crate::models::tune_index;
 
 /// The time between two checks of the index.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);

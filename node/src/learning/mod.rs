@@ -55,6 +55,7 @@ pub use coordinator::task::coordinate_training;
 pub use error::AggregationError;
 pub use item_knn::{NeighborListPositions, maintain_item_neighbors};
 pub use learner::{FederatedLearning, KeyOffers};
+pub use model_sync::maintain_served_model;
 pub use participant::contributor::{ContributorError, MaskedContributor};
 pub use participant::key_exchange::{KeyExchange, RunId};
 pub use participant::masks::{PairMasks, RoundAttempt};

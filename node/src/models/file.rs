@@ -10,7 +10,7 @@ use bailiwick_proto::store::ModelOrigin;
 use prost::Message as _;
 
 use super::index;
-use crate::learning::ItemNumbering;
+use super::item_numbering::ItemNumbering;
 
 const MAGIC: &[u8; 8] = b"BWMODEL1";
 /// Version of the bytes behind the magic number.

@@ -4,7 +4,7 @@
 use bailiwick_ann::{AnnError, IndexOptions, LiveIndex, Metric, VectorPrecision, VectorSpace};
 use bailiwick_core::learning::EmbeddingModel;
 
-use crate::recommend::tune_index;
+use crate::models::tune_index;
 
 /// Number of unmerged vectors at which the index merges.
 const MERGE_THRESHOLD: usize = 131_072;

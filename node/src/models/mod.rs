@@ -8,14 +8,15 @@
 pub(crate) mod cache;
 mod file;
 mod index;
+pub(crate) mod item_numbering;
 mod served;
 pub(crate) mod store;
+mod tuning;
 
-pub use crate::learning::model_sync::maintain_served_model;
 pub use file::{ModelFile, ModelFileError};
 pub use served::ServedModel;
 pub use store::ModelStore;
+pub use tuning::tune_index;
 
-pub(crate) mod item_numbering;
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,8 @@ use bailiwick_ann::{AnnError, LiveIndex};
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::learning::EmbeddingModel;
 
+use super::item_numbering::ItemNumbering;
 use super::{ModelFile, index};
-use crate::learning::ItemNumbering;
 
 /// A model that a node serves.
 pub struct ServedModel {

@@ -4,9 +4,9 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::learning::{EmbeddingModel, Matrix, ScoreWeights, SpectralScale};
 use bailiwick_proto::store::ModelManifest;
 
+use super::item_numbering::ItemNumbering;
 use super::*;
 use crate::blobs::sha256_of;
-use crate::learning::ItemNumbering;
 
 fn item(number: usize) -> ItemId {
     format!("item-{number:02}").parse().unwrap()

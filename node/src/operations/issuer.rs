@@ -1,14 +1,11 @@
 //! The issuing key of a domain, on the one node that has it.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_net::certificates::{
-    CertificateAuthority, NewKey, read_credentials, write_credentials,
-};
+use bailiwick_net::certificates::{CertificateAuthority, NewKey, write_credentials};
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_proto::edge::Credentials;
 use bailiwick_proto::failure::Failure;
@@ -16,23 +13,8 @@ use bailiwick_proto::store::NamedKey;
 use bailiwick_proto::store::machine_change::Change;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
+use super::OperatorService;
 use super::operator::to_failure;
-use super::{LocalMachine, OperatorService};
-
-/// The folder of the issuing key and its certificate, inside `credentials_dir`.
-pub const ISSUER_DIR: &str = "issuer";
-
-impl LocalMachine {
-    fn issuer_dir(&self) -> PathBuf {
-        self.config.credentials_dir.join(ISSUER_DIR)
-    }
-
-    /// Reads the issuing key, if this node has one.
-    pub(crate) fn load_issuer(&self) -> Option<CertificateAuthority> {
-        self.certificates.as_ref()?;
-        CertificateAuthority::from_issuer(&read_credentials(&self.issuer_dir()).ok()?).ok()
-    }
-}
 
 impl OperatorService {
     /// Stores a new issuing key, once peers would accept what it signs, and tells the domain.

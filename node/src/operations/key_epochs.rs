@@ -9,8 +9,8 @@ use bailiwick_net::certificates::{FILE_CHECK_INTERVAL, FileStamps};
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
-use super::LocalMachine;
 use crate::crypto::{KeyRing as _, SealError};
+use crate::machine::LocalMachine;
 use crate::service::ClusterService;
 
 /// Returns the newest epoch that all `peers` have, or that one of them uses already. A peer that has not said hello is

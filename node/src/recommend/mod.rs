@@ -16,7 +16,6 @@ pub use explain::{
 };
 pub use history::{InterestProfile, PastInteraction, UserHistory};
 pub use popular::{PopularItems, PopularityCache};
-pub use seeds::tune_index;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bailiwick_ann::{AnnError, Bitmap, Filter, LiveIndex};
+use bailiwick_ann::{Bitmap, Filter, LiveIndex};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::learning::SimilarityScorer;
 use bailiwick_core::policy::{Signal, SignalSet};
@@ -15,26 +15,8 @@ use super::history::{UserHistory, decayed_rows};
 use crate::catalog::CatalogView;
 use crate::models::ServedModel;
 
-/// The number of results that a source usually requests from an index. Indexes are tuned for it.
-const TUNED_RESULT_COUNT: usize = 100;
-/// The share of these results that a search must find.
-const TUNED_RECALL: f64 = 0.97;
-/// The seed of the queries that an index is tuned with. It is the same on every node.
-const TUNING_SEED: u64 = 1;
 /// The most seed items that may explain a candidate.
 const EXPLANATION_ITEMS_MAX: usize = 50;
-
-/// Tunes how far searches of an index go, so that sources find enough. The index remembers the result. The
-/// function computes for a while, so it must run on a thread that may block.
-///
-/// # Errors
-/// None that the index's own vectors could cause.
-pub fn tune_index(index: &LiveIndex) -> Result<(), AnnError> {
-    if let Some(tuned) = index.tune_ef_on_samples(TUNED_RESULT_COUNT, TUNED_RECALL, TUNING_SEED)? {
-        tracing::debug!(ef = tuned.ef, recall = tuned.recall, "tuned an index");
-    }
-    Ok(())
-}
 
 /// Seed rows with their weights. The most important ones come first, if that is known.
 #[derive(Clone)]

@@ -17,7 +17,7 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 use tonic::{Request, Response, Streaming};
 
-use super::routes::{RpcResult, collect_stream};
+use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
 use crate::catalog::{self, ItemCatalog};
 use crate::cluster::{CommittedCommand, RaftGroup, RaftGroups};

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use super::{ClusterService, ErasureService, LawService, UserService};
-use crate::cluster::PeerServices;
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
+use crate::peer_rpc::PeerServices;
 
 fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
     M::decode(body).map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
-use super::routes::RpcResult;
+use super::grpc::RpcResult;
 use super::user::context::{UserContext, build_history};
 use super::{RevisionTracker, ServiceContext, UserAccess};
 use crate::catalog::ItemCatalog;

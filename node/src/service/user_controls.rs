@@ -12,7 +12,7 @@ use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
-use super::routes::RpcResult;
+use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{
     DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,

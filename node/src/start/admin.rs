@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 
 use super::NodeCore;
 use super::error::StartError;
+use crate::machine::Severity;
 use crate::metrics::NodeMetrics;
-use crate::operations::Severity;
 use crate::service::ClusterService;
 
 /// The answer of `/readyz`.

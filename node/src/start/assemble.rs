@@ -8,15 +8,15 @@ use bailiwick_core::pinned::LocalDomain;
 use bailiwick_net::Mesh;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
+use super::NodeServices;
 use super::error::StartError;
 use super::groups::{DerivedViews, StartContext};
-use crate::authority::RefusalCounters;
 use crate::blobs::{BlobStore, BlobTransfer};
 use crate::catalog::ItemCatalog;
-use crate::cluster::{ClockMonitor, PeerStatuses, RaftGroup, RaftGroups};
+use crate::cluster::{ClockMonitor, ControlClient, PeerStatuses, RaftGroup, RaftGroups};
 use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
-use crate::control::{ControlClient, ControlState};
+use crate::control::ControlState;
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
 use crate::decision_log::DecisionLog;
 use crate::environment::Environment;
@@ -24,16 +24,18 @@ use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers, NeighborListPositions, UserShardReader};
+use crate::machine::LocalMachine;
 use crate::models::ModelStore;
-use crate::operations::{LocalMachine, OperatorService};
+use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
+use crate::proofs::RefusalCounters;
 use crate::recommend::PopularityCache;
 use crate::revision::RevisionKeys;
 use crate::service::{
     CatalogService, ClusterService, DecisionFinder, ErasureService, EventService, ImportService,
-    LawRollout, LawService, NodeServices, RecommendService, RemoteDomainClient, RevisionTracker,
-    ScanQueue, ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess,
-    UserService, UserShard, UserShards,
+    LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker, ScanQueue,
+    ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess, UserService,
+    UserShard, UserShards,
 };
 use crate::users::{CommandBuilder, ItemPopularity, RowCipher};
 

@@ -19,8 +19,7 @@ use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-use super::StartError;
-use crate::service::NodeServices;
+use super::{NodeServices, StartError};
 
 /// Bytes of a request's metadata, which holds the user's token.
 const HEADER_BYTES_MAX: u32 = 64 << 10;

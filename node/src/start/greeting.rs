@@ -10,9 +10,10 @@ use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::types::RaftId;
 
 use super::groups::{DerivedViews, StartContext};
-use crate::cluster::{HelloBuilder, PeerRpcHandler, PeerStatuses};
+use crate::cluster::{HelloBuilder, PeerStatuses};
 use crate::control::ControlState;
 use crate::crypto::KeyRing as _;
+use crate::peer_rpc::PeerRpcHandler;
 
 impl StartContext<'_> {
     pub(super) fn build_hello(

@@ -28,18 +28,19 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use super::assemble::{NodeComponents, ServiceKeys};
 use super::error::StartError;
-use crate::authority::{MessageGate, ProofCheckingMachine, RefusalCounters};
-use crate::catalog::{CatalogMachine, ItemCatalog};
+use crate::authority::MessageGate;
+use crate::catalog::{CatalogMachine, ItemCatalog, ProofCheckingMachine};
 use crate::cluster::{
-    ClockMonitor, HelloBuilder, PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck,
-    RaftGroup, RaftGroups,
+    ClockMonitor, HelloBuilder, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
 };
 use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
 use crate::crypto::keys::receipt_public_key;
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
-use crate::operations::LocalMachine;
+use crate::machine::LocalMachine;
+use crate::peer_rpc::{PeerNetworkFactory, PeerRpcHandler};
+use crate::proofs::RefusalCounters;
 use crate::users::{self, ItemPopularity, RowCipher, UsersMachine};
 
 /// The addresses that a node announces to peers and routers.

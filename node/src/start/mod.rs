@@ -5,6 +5,7 @@
 
 mod admin;
 mod assemble;
+mod check_files;
 mod edge;
 mod error;
 mod failure;
@@ -12,6 +13,7 @@ mod greeting;
 mod groups;
 mod pack_files;
 mod registration;
+mod routes;
 mod tasks;
 
 use std::net::SocketAddr;
@@ -29,17 +31,19 @@ use futures::future::join_all;
 use tokio::net::TcpListener;
 
 pub use assemble::NodeComponents;
+pub use check_files::check_files;
 pub use error::StartError;
 pub use failure::explain_start_failure;
 pub use groups::AdvertisedAddresses;
+pub use routes::NodeServices;
 
 use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
 use crate::crypto::{KeyRing as _, keys};
 use crate::environment::Environment;
 pub use crate::environment::system_clock;
-use crate::operations::LocalMachine;
-use crate::service::{NodeServices, PeerCallHandler};
+use crate::machine::LocalMachine;
+use crate::service::PeerCallHandler;
 use admin::AdminServer;
 use assemble::ServiceKeys;
 use groups::RunningGroups;

@@ -24,8 +24,9 @@ use crate::config::NodeConfig;
 use crate::control::NodeRecord;
 use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
-use crate::learning::{coordinate_training, maintain_item_neighbors, supervise_models};
-use crate::models::maintain_served_model;
+use crate::learning::{
+    coordinate_training, maintain_item_neighbors, maintain_served_model, supervise_models,
+};
 use crate::operations::{agree_on_epoch, follow_key_files};
 use crate::service::{ErasureService, EventService};
 

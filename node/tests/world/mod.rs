@@ -26,8 +26,9 @@ use bailiwick_node::config::{NodeConfig, RankingConfig};
 use bailiwick_node::crypto::{SecretKey, keys};
 use bailiwick_node::environment::{Clock, Environment, system_clock};
 use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
-use bailiwick_node::service::NodeServices;
-use bailiwick_node::start::{AdvertisedAddresses, NodeComponents, NodeCore, NodeParts};
+use bailiwick_node::start::{
+    AdvertisedAddresses, NodeComponents, NodeCore, NodeParts, NodeServices,
+};
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::items_server::Items as _;

@@ -24,7 +24,7 @@ use super::{EventService, PendingEvents, RecordError, new_event};
 use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::service::UserShard;
-use crate::service::routes::{RpcResult, collect_stream};
+use crate::service::grpc::{RpcResult, collect_stream};
 use crate::users::{ConsentPatch, ConsentState, StoredRequestFacts, read};
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.

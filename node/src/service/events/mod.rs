@@ -35,7 +35,7 @@ pub use self::import::ImportService;
 #[cfg(any(feature = "mutants", debug_assertions))]
 use super::CatalogService;
 use super::caller::VerifiedCaller;
-use super::routes::RpcResult;
+use super::grpc::RpcResult;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::catalog::ItemCatalog;
 use crate::cluster::ClockMonitor;

@@ -14,7 +14,7 @@ pub(crate) use self::decisions::DecisionFinder;
 pub(crate) use self::scan_queue::ScanQueue;
 use super::UserService;
 use super::caller::VerifiedCaller;
-use super::routes::MESSAGE_BYTES_MAX;
+use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
 use crate::users::read::{self, EventReader, TimePosition};

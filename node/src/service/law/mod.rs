@@ -23,7 +23,7 @@ use tonic::{Request, Response};
 
 pub(crate) use self::rollout::LawRollout;
 use super::ServiceContext;
-use super::routes::RpcResult;
+use super::grpc::RpcResult;
 
 /// The time limit for asking the control group's leader, which may be far away.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -20,8 +20,8 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::ClockMonitor;
-use crate::control::{ControlClient, ControlState};
+use crate::cluster::{ClockMonitor, ControlClient};
+use crate::control::ControlState;
 use crate::service::ServiceContext;
 use crate::service::remote_domain::call_node;
 

@@ -19,7 +19,7 @@ use data_encoding::HEXLOWER;
 use tonic::{Request, Response};
 
 use super::ServiceContext;
-use super::routes::RpcResult;
+use super::grpc::RpcResult;
 use crate::control::{OptionOutOfBounds, check_options};
 use crate::learning::{FederatedLearning, default_options};
 

@@ -1,28 +1,31 @@
 //! The machine under a node: its files, keys, certificates and disk.
 
+mod issuer_files;
+mod problem;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use bailiwick_net::SharedTrust;
 use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
-use bailiwick_net::{ProcessIdentity, SharedTrust};
 use bailiwick_proto::address::HostAddress;
-use bailiwick_raft::store::DataDir;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use ring::rand::SystemRandom;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use super::{NodeProblem, UpgradeHold};
+use crate::cluster::UpgradeHold;
 use crate::config::NodeConfig;
 use crate::control::ControlState;
-use crate::crypto::{KekRing, SecretKey, keys};
-use crate::start::StartError;
+use crate::crypto::{KekRing, SecretKey};
+
+pub use issuer_files::ISSUER_DIR;
+pub use problem::{NodeProblem, Severity};
 
 /// Names are looked up this often, to tell of wrong ones before a dial needs them.
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -75,21 +78,6 @@ impl DiskSpace {
             })
         }
     }
-}
-
-/// Checks the keys and the data directory of a node as its start would, without changing them.
-///
-/// # Errors
-/// The [`StartError`] of the first problem.
-pub async fn check_files(
-    config: &NodeConfig,
-    identity: &ProcessIdentity,
-) -> Result<(), StartError> {
-    let (epochs, entropy) =
-        (config.key_folder().read_epochs().await?, Box::new(SystemRandom::new()));
-    keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
-    keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
-    Ok(DataDir::check_owner(&config.data_dir, &identity.cluster, &identity.name)?)
 }
 
 /// The parts of a node that belong to its machine, and not to the cluster.
@@ -146,7 +134,7 @@ impl LocalMachine {
     }
 
     /// Replaces the warnings of one background check.
-    pub(super) fn report(&self, topic: &'static str, warnings: impl IntoIterator<Item = String>) {
+    pub(crate) fn report(&self, topic: &'static str, warnings: impl IntoIterator<Item = String>) {
         self.findings.lock().insert(topic, Vec::from_iter(warnings));
     }
 
@@ -154,7 +142,7 @@ impl LocalMachine {
         self.certificates.as_ref().and_then(|_| DiskSpace::measure(&self.config.data_dir))
     }
 
-    pub(super) fn find_problems(&self) -> Vec<NodeProblem> {
+    pub(crate) fn find_problems(&self) -> Vec<NodeProblem> {
         let mut found = Vec::from_iter(self.measure_disk().and_then(DiskSpace::find_problem));
         if let Some(certificates) = &self.certificates {
             found.extend(
@@ -199,7 +187,6 @@ impl LocalMachine {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Severity;
     use super::*;
 
     #[test]

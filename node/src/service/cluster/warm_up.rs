@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::service::ClusterService;
+use super::ClusterService;
 
 /// For this long a node assumes that some peer can answer. Later it must have heard so.
 const BENEFIT_OF_DOUBT: Duration = Duration::from_secs(5);

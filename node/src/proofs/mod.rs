@@ -1,20 +1,16 @@
-//! The proofs of commands about items and models.
+//! The proofs of commands about items and models, and the counts of what a node refuses its peers.
 //!
 //! A group's state keeps the key of each domain, from the first command that the domain signed there. No replica takes
 //! such a command into its log unless the key is that of `trust.toml`.
 
-use std::sync::Arc;
+mod refusals;
 
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_ledger::{LedgerRefusal, ProvenBytes};
-use bailiwick_proto::store::CatalogOutcome;
-use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine, StateView};
+use bailiwick_raft::store::machine::{CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
-use prost::Message as _;
 
-use super::{RefusalCounters, RefusalKind};
-use crate::catalog::CatalogMachine;
+pub use refusals::{RefusalCounters, RefusalKind};
 
 /// The first byte of the rows with the domains' keys. The domain follows.
 pub(crate) const KEY_ROW_PREFIX: &[u8] = b"k";
@@ -37,29 +33,4 @@ pub(crate) fn open_proven_command<'a>(
         None => view.put(&row_key, key.0.to_vec()).is_ok(),
     };
     is_domain_key.then_some((command, Some(domain))).ok_or(LedgerRefusal::WrongSignature)
-}
-
-/// Lets the catalog apply only commands with a proof.
-pub struct ProofCheckingMachine {
-    pub(crate) group: GroupId,
-    pub(crate) catalog: CatalogMachine,
-    pub(crate) refusals: Arc<RefusalCounters>,
-}
-
-impl StateMachine for ProofCheckingMachine {
-    fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
-        match open_proven_command(&self.group, at, command, view) {
-            Ok((command, _)) => self.catalog.apply(at, command, view),
-            Err(why) => {
-                let entry = format!("entry {}", at.index);
-                let refused =
-                    self.refusals.record(RefusalKind::Command, &self.group, &entry, &why).message;
-                CatalogOutcome { refused, ..CatalogOutcome::default() }.encode_to_vec()
-            }
-        }
-    }
-
-    fn on_applied(&self, change: StateChange<'_>, applied: u64) -> Result<(), StoreError> {
-        self.catalog.on_applied(change, applied)
-    }
 }

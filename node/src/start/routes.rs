@@ -24,42 +24,21 @@ use bailiwick_proto::v1::probe_server::ProbeServer;
 use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
+use tonic::Status;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Status, Streaming};
 use tracing::Instrument as _;
 
-use super::{
+use crate::operations::OperatorService;
+use crate::service::{
     CatalogService, ClusterService, ErasureService, EventService, ImportService, LawService,
-    RecommendService, TrainingService, UserService,
+    MESSAGE_BYTES_MAX, RecommendService, TrainingService, UserService,
 };
 
-/// Bytes of the longest message.
-pub(super) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
 const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
-
-/// The answer of a gRPC method.
-pub(super) type RpcResult<T> = Result<tonic::Response<T>, Status>;
-
-/// Reads all messages of a call, which may have at most `count_max`.
-pub(super) async fn collect_stream<T>(
-    mut stream: Streaming<T>,
-    field: &str,
-    count_max: usize,
-) -> Result<Vec<T>, Status> {
-    let mut messages = Vec::new();
-    while let Some(message) = stream.message().await? {
-        if messages.len() == count_max {
-            let words = format!("more than {count_max} {field} in one call");
-            return Err(Failure::invalid_field(field, words).into());
-        }
-        messages.push(message);
-    }
-    Ok(messages)
-}
 
 /// The services of a node.
 pub struct NodeServices {
@@ -78,7 +57,7 @@ pub struct NodeServices {
     /// The state of the cluster.
     pub cluster: Arc<ClusterService>,
     /// The calls of operators and of joining machines.
-    pub operator: Arc<crate::operations::OperatorService>,
+    pub operator: Arc<OperatorService>,
     /// Changes of the law.
     pub law: Arc<LawService>,
     /// Training runs and models.

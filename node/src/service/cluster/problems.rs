@@ -11,43 +11,14 @@ use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::sleep;
 
+use super::ClusterService;
 use crate::crypto::KeyRing as _;
-use crate::service::ClusterService;
+use crate::machine::{NodeProblem, Severity};
 
 /// A replica that was last confirmed longer ago than this has not caught up.
 const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
 /// A problem is logged once two looks in a row have found it. So a normal start logs none.
 const LOOK_INTERVAL: Duration = Duration::from_secs(6);
-
-/// The severity of a problem.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Severity {
-    /// The node is not ready.
-    Blocking,
-    /// The node works, but the operator should act.
-    Warning,
-}
-
-/// Something that is wrong with a node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeProblem {
-    /// The kind of problem. It stays the same while the numbers in the text change.
-    pub topic: &'static str,
-    /// The problem and its mend.
-    pub text: String,
-    /// The severity.
-    pub severity: Severity,
-}
-
-impl NodeProblem {
-    pub(super) fn blocking(topic: &'static str, text: impl Into<String>) -> Self {
-        Self { topic, text: text.into(), severity: Severity::Blocking }
-    }
-
-    pub(super) fn warning(topic: &'static str, text: impl Into<String>) -> Self {
-        Self { topic, text: text.into(), severity: Severity::Warning }
-    }
-}
 
 impl ClusterService {
     /// Returns all that is wrong with this node.

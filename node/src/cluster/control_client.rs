@@ -12,8 +12,8 @@ use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::FORMAT;
 use crate::cluster::{CommittedCommand, GroupError, RaftGroup};
+use crate::control::FORMAT;
 
 /// The time limit of one attempt.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);

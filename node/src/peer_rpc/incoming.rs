@@ -24,9 +24,9 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 
-use super::wire::GroupFrame;
-use super::{HelloBuilder, PeerStatuses, RaftGroup, RaftGroups};
 use crate::authority::MessageGate;
+use crate::cluster::wire::GroupFrame;
+use crate::cluster::{HelloBuilder, PeerStatuses, RaftGroup, RaftGroups};
 
 /// The time limit of a command or read that a peer forwards.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,7 +102,7 @@ impl GroupEntrance {
         self.gate.check_entries(&self.group, &self.from, &request)?;
         // A former leader that still sends must not keep this replica from electing.
         if self.group.raft().metrics().borrow_watched().vote <= request.vote {
-            self.group.freshness.hear_leader();
+            self.group.hear_leader();
         }
         Ok(request)
     }

@@ -1,5 +1,8 @@
 //! Reports the state of the cluster to operators and routers.
 
+mod problems;
+mod warm_up;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,12 +24,12 @@ use prost::Message as _;
 use tonic::{Request, Response};
 
 use super::ServiceContext;
+use super::grpc::RpcResult;
 use super::remote_domain::call_node;
-use super::routes::RpcResult;
 use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::{ControlState, ControlView};
 use crate::crypto::KeyRing as _;
-use crate::operations::{LocalMachine, Severity};
+use crate::machine::{LocalMachine, Severity};
 
 /// A peer that was not heard of for this long counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(4);

@@ -1,6 +1,8 @@
 //! The membership of the groups. The leader of each group changes the members until they match placement, one step at
 //! a time.
 
+pub(super) mod upgrade_hold;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use super::bootstrap::log_version_of;
 use super::{HEALTHY_AGE_MAX, PeerStatuses, RaftGroup};
 use crate::control::{ControlState, ControlView};
-use crate::operations::UpgradeHold;
+use upgrade_hold::UpgradeHold;
 
 /// The interval at which the leader compares members and placement.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

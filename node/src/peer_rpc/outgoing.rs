@@ -34,8 +34,8 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use super::retry_pause::RetryPause;
-use super::wire::{self, GroupFrame};
 use crate::authority::MessageGate;
+use crate::cluster::wire::{self, GroupFrame};
 
 /// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;

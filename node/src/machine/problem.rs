@@ -1,0 +1,31 @@
+//! A problem of a node, and its severity.
+
+/// The severity of a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Severity {
+    /// The node is not ready.
+    Blocking,
+    /// The node works, but the operator should act.
+    Warning,
+}
+
+/// Something that is wrong with a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeProblem {
+    /// The kind of problem. It stays the same while the numbers in the text change.
+    pub topic: &'static str,
+    /// The problem and its mend.
+    pub text: String,
+    /// The severity.
+    pub severity: Severity,
+}
+
+impl NodeProblem {
+    pub(crate) fn blocking(topic: &'static str, text: impl Into<String>) -> Self {
+        Self { topic, text: text.into(), severity: Severity::Blocking }
+    }
+
+    pub(crate) fn warning(topic: &'static str, text: impl Into<String>) -> Self {
+        Self { topic, text: text.into(), severity: Severity::Warning }
+    }
+}

@@ -1,0 +1,24 @@
+//! The check of a node's files without a start, for `bailiwick doctor`.
+
+use bailiwick_net::ProcessIdentity;
+use bailiwick_raft::store::DataDir;
+use ring::rand::SystemRandom;
+
+use super::StartError;
+use crate::config::NodeConfig;
+use crate::crypto::keys;
+
+/// Checks the keys and the data directory of a node as its start would, without changing them.
+///
+/// # Errors
+/// The [`StartError`] of the first problem.
+pub async fn check_files(
+    config: &NodeConfig,
+    identity: &ProcessIdentity,
+) -> Result<(), StartError> {
+    let (epochs, entropy) =
+        (config.key_folder().read_epochs().await?, Box::new(SystemRandom::new()));
+    keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
+    keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
+    Ok(DataDir::check_owner(&config.data_dir, &identity.cluster, &identity.name)?)
+}
