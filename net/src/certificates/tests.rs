@@ -3,18 +3,16 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
+use bailiwick_core::time::DAY;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 
+use super::pki::{self, CertificateLifetimes};
 use super::process::is_due;
 use super::*;
-use crate::pki::{self, CertificateLifetimes};
 use crate::tls::PeerVerifier;
 use crate::{ProcessIdentity, TrustBundle};
-
-const DAY: Duration = Duration::from_secs(86_400);
 
 struct Domain {
     dir: tempfile::TempDir,

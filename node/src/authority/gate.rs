@@ -10,23 +10,21 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::CommandDecodeError;
-use bailiwick_raft::types::{
-    Entry, GroupMember, LogVersion, Snapshot, SnapshotMeta, TypeConfig, Vote,
-};
+use bailiwick_raft::types::{Entry, GroupMember, LogVersion, SnapshotMeta, TypeConfig, Vote};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
-use super::proofs::KEY_ROW_PREFIX;
 use super::sender::{KnownMember, check_sender};
-use super::{RefusalCounters, RefusalKind};
 use crate::catalog::{check_catalog_proposal, decode_catalog_command};
 use crate::cluster::{HEALTHY_AGE_MAX, RaftGroup, RaftGroups};
 use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
 use crate::environment::Clock;
+use crate::proofs::{KEY_ROW_PREFIX, RefusalCounters, RefusalKind};
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
 

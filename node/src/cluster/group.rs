@@ -11,9 +11,10 @@ use bailiwick_core::ids::{GroupId, NodeId, UnixMillis};
 use bailiwick_net::{CallError, Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Propose, ProposeAnswer};
+use bailiwick_raft::adapter::Raft;
 use bailiwick_raft::adapter::state_machine::GroupStateMachine;
 use bailiwick_raft::store::machine::StateReader;
-use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, Raft, RaftId, TypeConfig};
+use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, RaftId, TypeConfig};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -201,6 +202,11 @@ impl RaftGroup {
             }
         };
         self.outlast_handover(within, attempt).await
+    }
+
+    /// Notes that the leader has just sent something.
+    pub(crate) fn hear_leader(&self) {
+        self.freshness.hear_leader();
     }
 
     /// Returns whether the leader was heard at its last pulse. A leader counts once its quorum has confirmed it.

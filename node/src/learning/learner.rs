@@ -24,31 +24,12 @@ use super::circles::terms_from_proto;
 use super::{LearningSettings, NeighborListPositions, UpdateCounter};
 use crate::blobs::BlobTransfer;
 use crate::catalog::ItemCatalog;
-use crate::cluster::RaftGroups;
-use crate::control::{ControlClient, ControlState};
+use crate::cluster::{ControlClient, RaftGroups};
+use crate::control::ControlState;
 use crate::environment::Clock;
 use crate::learning::participant::users::UserShardReader;
 use crate::models::ModelStore;
 use crate::policy::PolicyResolver;
-
-/// Method that opens a stream for a session of a run.
-pub const SESSION_METHOD_ID: u8 = 4;
-/// Method that returns a participant's public key.
-pub const KEY_METHOD_ID: u8 = 5;
-/// Method that sends a model file.
-pub const MODEL_METHOD_ID: u8 = 6;
-/// Method that returns the hash of the served model.
-pub const SERVED_MODEL_METHOD_ID: u8 = 7;
-/// Method that offers a finished model, so that peers fetch it before it is served.
-pub const MODEL_OFFER_METHOD_ID: u8 = 8;
-
-/// Method that sends a checkpoint file. (Number 9 belongs to the item index.)
-pub const CHECKPOINT_METHOD_ID: u8 = 10;
-/// Method that offers a checkpoint to nodes that may coordinate next.
-pub const CHECKPOINT_OFFER_METHOD_ID: u8 = 11;
-
-/// Method that sends a model's card.
-pub const CARD_METHOD_ID: u8 = 21;
 
 /// Version of the messages between nodes.
 pub(crate) const FORMAT: u32 = 1;
@@ -108,16 +89,12 @@ pub struct FederatedLearning {
     pub neighbor_positions: NeighborListPositions,
 }
 
-pub(crate) fn broken_failure(error: impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Broken, error.to_string())
-}
-
 pub(crate) fn draw_random_id() -> Result<[u8; 16], Failure> {
     let mut id = [0; 16];
     SystemRandom::new()
         .fill(&mut id)
         .map(|()| id)
-        .map_err(|_| broken_failure("no random id could be drawn"))
+        .map_err(|_| Failure::broken("no random id could be drawn"))
 }
 
 /// Withdraws the keys of a session when it is dropped.
@@ -200,7 +177,7 @@ impl FederatedLearning {
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let learning = Arc::clone(self);
-        self.offload.call(move || work(&learning)).await.map_err(broken_failure)?
+        self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
     }
 
     pub(crate) fn control_group(&self) -> Result<&Arc<crate::cluster::RaftGroup>, Failure> {
@@ -212,16 +189,16 @@ impl FederatedLearning {
     pub async fn handle_peer_call(
         self: &Arc<Self>,
         from: &VerifiedPeer,
-        number: u8,
+        method: RpcMethod,
         body: &Bytes,
     ) -> Option<Result<RpcReply, Failure>> {
-        match number {
-            KEY_METHOD_ID => Some(self.answer_key_request(from, body.clone())),
-            MODEL_OFFER_METHOD_ID => Some(self.fetch_offered_model(from, body.clone()).await),
-            CHECKPOINT_OFFER_METHOD_ID => {
+        match method {
+            RpcMethod::LearningKey => Some(self.answer_key_request(from, body.clone())),
+            RpcMethod::ModelOffer => Some(self.fetch_offered_model(from, body.clone()).await),
+            RpcMethod::CheckpointOffer => {
                 Some(self.fetch_offered_checkpoint(from, body.clone()).await)
             }
-            SERVED_MODEL_METHOD_ID => Some(Ok(RpcReply::exported(&Serving {
+            RpcMethod::ServedModel => Some(Ok(RpcReply::exported(&Serving {
                 sha256: self.models.served_hash().unwrap_or_default(),
             }))),
             _ => None,
@@ -259,11 +236,7 @@ impl FederatedLearning {
         }
         let request = LearnKeyRequest { format: FORMAT, session: session.to_vec() };
         let answer = link
-            .call(
-                RpcTarget::without_group(RpcMethod::Custom(KEY_METHOD_ID)),
-                &request,
-                CALL_TIMEOUT,
-            )
+            .call(RpcTarget::without_group(RpcMethod::LearningKey), &request, CALL_TIMEOUT)
             .await;
         let answer = answer.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
         let key = LearnKey::decode(answer);
@@ -277,7 +250,7 @@ impl FederatedLearning {
         }
         let link = self.mesh.get_or_dial(node).await.ok()?;
         let request = ServingRequest { format: FORMAT };
-        let target = RpcTarget::without_group(RpcMethod::Custom(SERVED_MODEL_METHOD_ID));
+        let target = RpcTarget::without_group(RpcMethod::ServedModel);
         let answer = link.call(target, &request, Duration::from_millis(500)).await.ok()?;
         Serving::decode(answer).ok().map(|found| found.sha256).filter(|hash| !hash.is_empty())
     }

@@ -14,33 +14,34 @@ use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::failure::Failure;
-use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
+use bailiwick_raft::adapter::{Raft, config};
 use bailiwick_raft::store::data_dir::set_member_aside;
 use bailiwick_raft::store::error::StoreError;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
-use bailiwick_raft::types::{LogVersion, Raft};
+use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 use prometheus_client::metrics::histogram::Histogram;
 
 use super::assemble::{NodeComponents, ServiceKeys};
 use super::error::StartError;
-use crate::authority::{MessageGate, ProofCheckingMachine, RefusalCounters};
-use crate::catalog::{CatalogMachine, ItemCatalog};
+use crate::authority::MessageGate;
+use crate::catalog::{CatalogMachine, ItemCatalog, ProofCheckingMachine};
 use crate::cluster::{
-    HelloBuilder, PeerNetworkFactory, PeerRpcHandler, PeerStatuses, ProposalCheck, RaftGroup,
-    RaftGroups,
+    ClockMonitor, HelloBuilder, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
 };
 use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
 use crate::crypto::keys::receipt_public_key;
 use crate::crypto::{KeyRing, SecretKey};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
-use crate::operations::LocalMachine;
-use crate::users::{self, ClockMonitor, ItemPopularity, RowCipher, UsersMachine};
+use crate::machine::LocalMachine;
+use crate::peer_rpc::{PeerNetworkFactory, PeerRpcHandler};
+use crate::proofs::RefusalCounters;
+use crate::users::{self, ItemPopularity, RowCipher, UsersMachine};
 
 /// The addresses that a node announces to peers and routers.
 #[derive(Debug, Clone)]

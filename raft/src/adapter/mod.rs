@@ -1,7 +1,6 @@
 //! The adapters for openraft: its log, its state machine, its configuration, and the encodings of its messages.
 
 pub mod config;
-mod forgery;
 pub mod log_storage;
 pub mod membership_guard;
 pub mod message_target;
@@ -9,5 +8,8 @@ mod rpc_codec;
 pub mod snapshot_builder;
 pub mod state_machine;
 
+/// The handle of one group's Raft.
+pub type Raft = openraft::Raft<crate::types::TypeConfig, state_machine::GroupStateMachine>;
+
 #[cfg(test)]
-mod conformance_tests;
+mod tests;

@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
 use bytes::Bytes;
+use openraft::alias::SnapshotOf;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -29,6 +30,7 @@ use crate::store::error::StoreError;
 use crate::store::rows::{KeyValue, check_row};
 use crate::store::set_hash::SetHash;
 use crate::store::state::AppliedState;
+use crate::types::TypeConfig;
 use crate::types::codec::Encode;
 
 const MAGIC: &[u8; 8] = b"BWSNAP01";
@@ -38,6 +40,9 @@ pub(crate) const TRAILER_BYTES: u64 = 32;
 /// The most bytes that a header may have. A membership of thousands of members fits.
 const HEADER_BYTES_MAX: u32 = 1 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
+
+/// A snapshot: the state that it covers, and its file.
+pub type Snapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// A complete snapshot on disk. It stays readable while this value exists, even if a newer one replaces it.
 #[derive(Debug, Clone)]
@@ -232,7 +237,7 @@ impl Iterator for SnapshotRows {
 }
 
 /// Writes a snapshot.
-pub(crate) struct SnapshotWriter {
+pub struct SnapshotWriter {
     out: BufWriter<PartFile>,
     hasher: Sha256,
     length: u64,
@@ -260,7 +265,11 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    pub(crate) fn push(&mut self, row: &KeyValue) -> Result<(), StoreError> {
+    /// Appends a row.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file can't be written.
+    pub fn push(&mut self, row: &KeyValue) -> Result<(), StoreError> {
         self.write(&encode_length(&row.key))?;
         self.write(&encode_length(&row.value))?;
         self.write(&row.key)?;
@@ -268,7 +277,10 @@ impl SnapshotWriter {
     }
 
     /// Ends the file and makes it durable under its present name.
-    pub(crate) fn finish(mut self) -> Result<SnapshotFile, StoreError> {
+    ///
+    /// # Errors
+    /// [`StoreError`] when the file can't be written.
+    pub fn finish(mut self) -> Result<SnapshotFile, StoreError> {
         self.write(&0_u32.to_le_bytes())?;
         let sha256: [u8; 32] = self.hasher.finalize_reset().into();
         self.write(&sha256)?;

@@ -18,7 +18,7 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::blobs::open_bulk_stream;
-use crate::learning::learner::{FederatedLearning, SESSION_FORMAT, SESSION_METHOD_ID};
+use crate::learning::learner::{FederatedLearning, SESSION_FORMAT};
 use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{UpdateAssembler, holdout_to_proto, task_to_proto};
 use crate::learning::{ItemNumbering, MaskedUpdate, RoundAttempt};
@@ -66,10 +66,6 @@ pub(crate) struct ParticipantError {
     pub(crate) domain: DomainId,
     pub(crate) node: NodeId,
     pub(crate) failure: Failure,
-}
-
-fn unavailable_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Unavailable, error.to_string())
 }
 
 fn timeout_failure() -> Failure {
@@ -187,12 +183,11 @@ async fn connect_remote(
     domain: &DomainId,
     node: &NodeId,
 ) -> Result<ParticipantLink, Failure> {
-    let link =
-        learning.mesh.get_or_dial(node).await.map_err(|error| unavailable_failure(&error))?;
+    let link = learning.mesh.get_or_dial(node).await.map_err(Failure::unavailable)?;
     if link.peer().domain() != domain {
         return Err(Failure::new(ErrorKind::Refused, format!("{node} does not stand in {domain}")));
     }
-    let target = RpcTarget::without_group(RpcMethod::Custom(SESSION_METHOD_ID));
+    let target = RpcTarget::without_group(RpcMethod::LearningSession);
     let (mut tx, mut rx) = open_bulk_stream(&link, target).await?;
     send_request(&mut tx, Ask::Begin(setup_to_proto(setup))).await?;
     for part in setup.numbering.item_ids().chunks(ITEMS_PER_MESSAGE) {
@@ -250,12 +245,12 @@ fn round_to_proto(work: &RoundWork) -> LearnRound {
 
 async fn send_request(tx: &mut AnySender, ask: Ask) -> Result<(), Failure> {
     let sent = tx.send(&LearnAsk { format: SESSION_FORMAT, ask: Some(ask) }).await;
-    sent.map_err(|error| unavailable_failure(&error))
+    sent.map_err(Failure::unavailable)
 }
 
 async fn receive_reply(rx: &mut FrameReceiver) -> Result<Tell, Failure> {
-    let frame = rx.recv().await.map_err(|error| unavailable_failure(&error))?;
-    let frame = frame.ok_or_else(|| unavailable_failure(&"it ended the session"))?;
+    let frame = rx.recv().await.map_err(Failure::unavailable)?;
+    let frame = frame.ok_or_else(|| Failure::unavailable("it ended the session"))?;
     let reply = LearnTell::decode(frame).ok().filter(|reply| reply.format == SESSION_FORMAT);
     let reply = reply.and_then(|reply| reply.tell);
     reply.ok_or_else(|| Failure::new(ErrorKind::Refused, "its answer can't be read"))

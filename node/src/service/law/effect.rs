@@ -6,7 +6,8 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ReplayRequest;
 use bailiwick_proto::request_check::CheckedRequest as _;
@@ -17,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::LawService;
 use super::replay::{ChangeCounts, LawComparison};
-use crate::service::remote_domain::{REPLAY_METHOD_ID, call_node};
+use crate::service::remote_domain::call_node;
 
 const DAYS_DEFAULT: u32 = 7;
 /// A node begins no further file of its log after this time.
@@ -67,7 +68,8 @@ impl LawService {
             return timeout(CALL_TIMEOUT, self.replay_own_log(request)).await.ok()?.ok();
         }
         let answer =
-            call_node(&self.rollout.mesh, node, REPLAY_METHOD_ID, request, CALL_TIMEOUT).await;
+            call_node(&self.rollout.mesh, node, RpcMethod::DecisionReplay, request, CALL_TIMEOUT)
+                .await;
         v1::DraftEffect::decode(answer?).ok()
     }
 
@@ -87,7 +89,7 @@ impl LawService {
     async fn replay_own_log(&self, request: &ReplayRequest) -> Result<v1::DraftEffect, Failure> {
         let deadline = Instant::now() + REPLAY_TIME_MAX;
         let mut comparison = self.compare_with_draft(&request.draft).await?;
-        let since = self.context.now().plus_ms(-i64::from(request.days) * 24 * 60 * 60 * 1000);
+        let since = self.context.now().plus_ms(-i64::from(request.days) * DAY_MS);
         let permit = Arc::clone(&self.replay_permit).acquire_owned().await;
         let dir = self.decisions_dir.clone();
         let replayed = self.offload.call(move || {

@@ -1,0 +1,36 @@
+//! The proofs of commands about items and models, and the counts of what a node refuses its peers.
+//!
+//! A group's state keeps the key of each domain, from the first command that the domain signed there. No replica takes
+//! such a command into its log unless the key is that of `trust.toml`.
+
+mod refusals;
+
+use bailiwick_core::ids::{DomainId, GroupId};
+use bailiwick_ledger::{LedgerRefusal, ProvenBytes};
+use bailiwick_raft::store::machine::{CommandPosition, StateView};
+use bailiwick_raft::types::LogVersion;
+
+pub use refusals::{RefusalCounters, RefusalKind};
+
+/// The first byte of the rows with the domains' keys. The domain follows.
+pub(crate) const KEY_ROW_PREFIX: &[u8] = b"k";
+
+/// Returns the part of a command that may be applied, and the domain that signed it.
+pub(crate) fn open_proven_command<'a>(
+    group: &GroupId,
+    at: CommandPosition,
+    bytes: &'a [u8],
+    view: &mut StateView<'_>,
+) -> Result<(&'a [u8], Option<DomainId>), LedgerRefusal> {
+    // A leader writes the memberships, so it could lower the log's version. Proofs stay needed after the first one.
+    if at.log_version < LogVersion::FOURTH && view.scan_prefix(KEY_ROW_PREFIX, None, 1).is_empty() {
+        return Ok((bytes, None));
+    }
+    let ProvenBytes { command, domain, key } = ProvenBytes::verify(group, bytes)?;
+    let row_key = [KEY_ROW_PREFIX, domain.as_str().as_bytes()].concat();
+    let is_domain_key = match view.get(&row_key) {
+        Some(known) => *known == key.0,
+        None => view.put(&row_key, key.0.to_vec()).is_ok(),
+    };
+    is_domain_key.then_some((command, Some(domain))).ok_or(LedgerRefusal::WrongSignature)
+}

@@ -1,0 +1,227 @@
+//! The data that the router takes from the head of a request, before its body is read.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
+use bailiwick_core::routing::RequestRoute;
+use bailiwick_proto::call_version::CallVersion;
+use bailiwick_proto::edge;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{Operation, RouteClass};
+use http::{HeaderMap, HeaderName};
+use rand::Rng as _;
+use tokio::time::Instant;
+
+use super::fairness::ClientStanding;
+use crate::config::{RoutingConfig, TIMEOUT_MAX};
+
+const GPC: HeaderName = HeaderName::from_static("sec-gpc");
+const JURISDICTION: HeaderName = HeaderName::from_static("x-client-jurisdiction");
+const TIMEOUT_MS: HeaderName = HeaderName::from_static("x-request-timeout-ms");
+const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+
+/// An admitted request: its user, location, timeout and route.
+#[derive(Clone)]
+pub(crate) struct AdmittedRequest {
+    pub(crate) operation: Operation,
+    pub(crate) standing: ClientStanding,
+    pub(crate) token: Option<Arc<str>>,
+    pub(crate) verified: Option<Arc<VerifiedToken>>,
+    pub(crate) location: Jurisdiction,
+    pub(crate) gpc: GlobalPrivacyControl,
+    pub(crate) request_id: Arc<str>,
+    pub(crate) started_at: Instant,
+    /// The wall-clock time of arrival.
+    pub(crate) received_at: UnixMillis,
+    pub(crate) patience: Duration,
+    pub(crate) route: RequestRoute,
+    pub(crate) home_edge: Option<String>,
+}
+
+impl AdmittedRequest {
+    /// Returns the oldest version of a node that heeds every restriction in the token. An older node would decide for a
+    /// child by the guardian's age, and would believe a guessed age.
+    pub(crate) fn version_needed(&self) -> CallVersion {
+        let is_for_child = self.verified.as_ref().is_some_and(|token| token.child.is_some());
+        let is_guess =
+            self.verified.as_ref().is_some_and(|token| token.age_assurance == AgeAssurance::None);
+        match self.operation.route_class() {
+            RouteClass::List | RouteClass::Events if is_guess => CallVersion::THIRD,
+            RouteClass::List | RouteClass::Events if is_for_child => CallVersion::SECOND,
+            _ => CallVersion::FIRST,
+        }
+    }
+
+    /// Builds the message that describes the caller to a node.
+    pub(crate) fn to_caller(&self, home: HomeStatus) -> edge::Caller {
+        edge::Caller {
+            token: self.token.as_deref().map(str::to_owned),
+            location: self.location.to_string(),
+            gpc: self.gpc == GlobalPrivacyControl::Sent,
+            home_unreachable: home == HomeStatus::Unreachable,
+            request_id: self.request_id.to_string(),
+            asked_ms: self.received_at.0,
+        }
+    }
+}
+
+/// Generates a random request id, which reveals nothing about the user.
+pub(crate) fn generate_request_id() -> Arc<str> {
+    format!("{:016x}", rand::rng().random::<u64>()).into()
+}
+
+/// Returns the bearer token, if there is one.
+pub(crate) fn parse_bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Failure> {
+    let refused = |words| Failure::new(ErrorKind::Unauthenticated, words);
+    let mut found = headers.get_all(http::header::AUTHORIZATION).iter();
+    let Some(first) = found.next() else { return Ok(None) };
+    if found.next().is_some() {
+        return Err(refused("the header authorization came twice"));
+    }
+    let text = first.to_str().map_err(|_| refused("the header authorization is not text"))?;
+    let (scheme, token) = text.split_once(' ').unwrap_or((text, ""));
+    if !scheme.eq_ignore_ascii_case("bearer") {
+        return Err(refused("the header authorization must be `Bearer <token>`"));
+    }
+    Ok(Some(token.trim()))
+}
+
+/// Reads the Global Privacy Control signal from the headers.
+pub(crate) fn parse_gpc(headers: &HeaderMap) -> GlobalPrivacyControl {
+    let sent = headers.get_all(GPC).iter().any(|value| value.as_bytes().trim_ascii() == b"1");
+    if sent { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent }
+}
+
+/// Returns the location of the request: the one that a trusted proxy names, otherwise the router's own.
+pub(crate) fn resolve_location(
+    config: &RoutingConfig,
+    headers: &HeaderMap,
+    peer: Option<IpAddr>,
+) -> Result<Jurisdiction, Failure> {
+    let refused = |words| Failure::invalid_field("x-client-jurisdiction", words);
+    let mut found = headers.get_all(JURISDICTION).iter();
+    let Some(value) = found.next().filter(|_| config.is_trusted_proxy(peer)) else {
+        return Ok(config.location.clone());
+    };
+    if found.next().is_some() {
+        // One of them may be the client's own, and a client must not choose its law.
+        return Err(refused(
+            "x-client-jurisdiction came twice; the proxy must replace the client's header",
+        ));
+    }
+    let parsed = value.to_str().ok().and_then(|text| text.parse().ok());
+    parsed.ok_or_else(|| refused("x-client-jurisdiction is not a jurisdiction such as EU-DE"))
+}
+
+/// Returns the timeout that the client set, if any.
+pub(crate) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Failure> {
+    let read_timeout = |name: &HeaderName, read: fn(&str) -> Option<Duration>| {
+        let Some(value) = headers.get(name) else { return Ok(None) };
+        let read = value.to_str().ok().and_then(read).filter(|time| !time.is_zero());
+        read.map(|time| Some(time.min(TIMEOUT_MAX))).ok_or_else(|| {
+            Failure::invalid_field(name.as_str(), format!("{name} is not a time above zero"))
+        })
+    };
+    match read_timeout(&GRPC_TIMEOUT, grpc_timeout)? {
+        Some(time) => Ok(Some(time)),
+        None => read_timeout(&TIMEOUT_MS, |text| text.parse().ok().map(Duration::from_millis)),
+    }
+}
+
+/// Parses a gRPC timeout: at most eight digits and a unit. For example, `1500m` is 1.5 s.
+fn grpc_timeout(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let plain = digits.len() <= 8 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    let count: u64 = digits.parse().ok().filter(|_| plain)?;
+    Some(match unit {
+        "H" => Duration::from_secs(count.checked_mul(3600)?),
+        "M" => Duration::from_secs(count.checked_mul(60)?),
+        "S" => Duration::from_secs(count),
+        "m" => Duration::from_millis(count),
+        "u" => Duration::from_micros(count),
+        "n" => Duration::from_nanos(count),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::config::RouterLimits;
+
+    fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
+        let mut map = HeaderMap::new();
+        for (name, value) in pairs {
+            map.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
+        }
+        map
+    }
+
+    #[test]
+    fn a_timeout_is_read_from_either_header_and_bounded() {
+        let check = |name: &str, value: &str, expected: Option<u64>| {
+            let found = timeout(&headers(&[(name, value)]));
+            let found = found.ok().flatten().map(|time| time.as_micros());
+            assert_eq!(found, expected.map(u128::from), "{name}: {value}");
+        };
+        check("grpc-timeout", "250m", Some(250_000));
+        check("grpc-timeout", "2S", Some(2_000_000));
+        check("grpc-timeout", "99999999H", Some(60_000_000));
+        check("grpc-timeout", "500u", Some(500));
+        check("x-request-timeout-ms", "40", Some(40_000));
+        for bad in ["", "m", "1", "1x", "-1m", "123456789m", "0m", "é"] {
+            check("grpc-timeout", bad, None);
+        }
+        check("x-request-timeout-ms", "0", None);
+        check("x-request-timeout-ms", "soon", None);
+        assert!(timeout(&headers(&[("x-request-timeout-ms", "soon")])).is_err());
+        assert_eq!(timeout(&HeaderMap::new()), Ok(None));
+    }
+
+    #[test]
+    fn only_one_bearer_token_is_taken() {
+        let check = |pairs: &[(&str, &str)], expected: Result<Option<&str>, ()>| {
+            let headers = headers(pairs);
+            assert_eq!(parse_bearer_token(&headers).map_err(|_| ()), expected, "{pairs:?}");
+        };
+        check(&[], Ok(None));
+        check(&[("authorization", "Bearer abc")], Ok(Some("abc")));
+        check(&[("authorization", "bearer abc")], Ok(Some("abc")));
+        check(&[("authorization", "Bearer")], Ok(Some("")));
+        check(&[("authorization", "Basic abc")], Err(()));
+        check(&[("authorization", "Bearer a"), ("authorization", "Bearer b")], Err(()));
+    }
+
+    /// A router without ports knows no peers.
+    #[test]
+    fn an_unknown_peer_is_no_trusted_proxy() {
+        let config = RoutingConfig {
+            location: "EU-DE".parse().unwrap(),
+            seeds: Vec::new(),
+            edge_urls: BTreeMap::new(),
+            trusted_proxies: ["0.0.0.0/0", "::/0"].map(|all| all.parse().unwrap()).into(),
+            limits: RouterLimits::default(),
+        };
+        let headers = headers(&[("x-client-jurisdiction", "US-CA")]);
+        let check = |peer: Option<IpAddr>, expected: &str| {
+            let found = resolve_location(&config, &headers, peer).unwrap();
+            assert_eq!(found.to_string(), expected, "{peer:?}");
+        };
+        check(None, "EU-DE");
+        check("192.0.2.1".parse().ok(), "US-CA");
+    }
+
+    #[test]
+    fn the_privacy_control_is_one_or_absent() {
+        assert_eq!(parse_gpc(&headers(&[("sec-gpc", "1")])), GlobalPrivacyControl::Sent);
+        assert_eq!(parse_gpc(&headers(&[("sec-gpc", "0")])), GlobalPrivacyControl::Absent);
+        assert_eq!(parse_gpc(&HeaderMap::new()), GlobalPrivacyControl::Absent);
+    }
+}

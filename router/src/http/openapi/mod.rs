@@ -1,0 +1,229 @@
+//! The OpenAPI 3.1 document, generated from the table of operations, the message schemas and `notes.toml`.
+
+use std::sync::LazyLock;
+
+use bailiwick_proto::failure::ErrorBody;
+use bailiwick_proto::routes::{AccessRule, BodyKind, Operation};
+use http::StatusCode;
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
+use serde_json::{Map, Value, json};
+
+/// Returns a part of the notes. A test checks that every operation has its own.
+fn read_note(pointer: &str) -> Value {
+    static NOTES: LazyLock<Value> =
+        LazyLock::new(|| toml::from_str(include_str!("notes.toml")).unwrap_or_default());
+    NOTES.pointer(pointer).cloned().unwrap_or_default()
+}
+
+/// Adds the fields of `note` to `value`, at any depth.
+fn merge_note(value: Value, note: Value) -> Value {
+    match (value, note) {
+        (value, Value::Null) => value,
+        (Value::Object(mut fields), Value::Object(notes)) => {
+            for (name, note) in notes {
+                let field = fields.entry(name).or_insert(Value::Null);
+                *field = merge_note(field.take(), note);
+            }
+            fields.into()
+        }
+        (_, note) => note,
+    }
+}
+
+/// Lets the fields of requests be `null`, as their reader does.
+fn allow_null_in_requests(mut schemas: Map<String, Value>) -> Value {
+    let requests =
+        schemas.values_mut().filter(|schema| schema.get("additionalProperties").is_some());
+    let fields =
+        requests.filter_map(|schema| schema.get_mut("properties")?.as_object_mut()).flatten();
+    for kind in
+        fields.filter_map(|(_, field)| field.get_mut("type")).filter(|kind| kind.is_string())
+    {
+        *kind = json!([kind.take(), "null"]);
+    }
+    schemas.into()
+}
+
+/// Builds the OpenAPI document.
+#[must_use]
+pub fn build_document() -> Value {
+    let mut settings = SchemaSettings::draft2020_12();
+    settings.definitions_path = "/components/schemas".into();
+    let mut schemas = settings.into_generator();
+    let mut paths: Map<String, Value> = Map::new();
+    for operation in Operation::ALL {
+        let entry = describe_operation(operation, &mut schemas);
+        let path = paths.entry(operation.path()).or_insert_with(|| json!({}));
+        if let Some(methods) = path.as_object_mut() {
+            methods.insert(operation.method().as_str().to_ascii_lowercase(), entry);
+        }
+    }
+    let schemas = allow_null_in_requests(schemas.take_definitions(true));
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Bailiwick",
+            "version": env!("CARGO_PKG_VERSION"),
+            "description": "Recommendations whose algorithm follows from the law of the place and the person's own choices.",
+        },
+        "tags": read_note("/tags"),
+        "paths": paths,
+        "components": {
+            "schemas": merge_note(schemas, read_note("/schemas")),
+            "securitySchemes": {
+                "bearer": { "type": "http", "scheme": "bearer", "bearerFormat": "JWT" },
+            },
+        },
+    })
+}
+
+fn describe_operation(operation: Operation, schemas: &mut SchemaGenerator) -> Value {
+    let mut entry = json!({
+        "operationId": operation.name(),
+        "parameters": describe_parameters(operation),
+        "security": describe_security(operation),
+        "responses": describe_responses(operation, schemas),
+    });
+    let example = read_note(&format!("/examples/{}", operation.name()));
+    let body = match operation.body_kind() {
+        BodyKind::Nothing => None,
+        BodyKind::Message => {
+            let schema = operation.request_schema(schemas);
+            Some(json!({ "application/json": { "schema": schema, "example": example } }))
+        }
+        BodyKind::Lines => {
+            let schema = json!({
+                "type": "string",
+                "description": "One JSON object per line.",
+                "contentSchema": operation.request_schema(schemas),
+            });
+            // Some tools can't write NDJSON, and the router takes lines of any type.
+            let lines = json!({ "schema": schema, "example": example });
+            Some(json!({ "application/x-ndjson": lines, "text/plain": lines }))
+        }
+    };
+    if let (Some(content), Some(fields)) = (body, entry.as_object_mut()) {
+        fields.insert("requestBody".to_owned(), json!({ "content": content }));
+    }
+    merge_note(entry, read_note(&format!("/operations/{}", operation.name())))
+}
+
+fn describe_responses(operation: Operation, schemas: &mut SchemaGenerator) -> Value {
+    let schema = operation.response_schema(schemas);
+    let error = Value::from(schemas.subschema_for::<ErrorBody>());
+    let describe = |description: &str, schema: &Value| {
+        let content = json!({ "application/json": { "schema": schema } });
+        json!({ "description": description, "content": content })
+    };
+    let mut found = Map::new();
+    for status in operation.success_statuses() {
+        let description = match *status {
+            StatusCode::ACCEPTED => "The answer. The request takes effect later.",
+            _ => "The answer.",
+        };
+        found.insert(status.as_str().to_owned(), describe(description, &schema));
+    }
+    if operation.may_redirect() {
+        let words = "The user's home takes this: send it again to Location, with the token.";
+        found.insert("307".to_owned(), json!({ "description": words }));
+    }
+    for status in operation.failure_statuses() {
+        let mut example = read_note(&format!("/errors/{status}"));
+        let description = example.as_object_mut().and_then(|note| note.remove("description"));
+        let body = json!({ "schema": error, "example": { "error": example } });
+        let content = json!({ "application/json": body });
+        found.insert(status.to_string(), json!({ "description": description, "content": content }));
+    }
+    found.insert("default".to_owned(), describe("A failure.", &error));
+    found.into()
+}
+
+fn describe_parameters(operation: Operation) -> Vec<Value> {
+    let variable =
+        operation.path().split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let query = operation.query_parameters().iter().map(|name| (*name, "query"));
+    let headers = ["Sec-GPC", "X-Request-Timeout-Ms"].map(|name| (name, "header"));
+    let describe = |(name, place): (&str, &str)| {
+        let schema = json!({ "type": "string" });
+        let plain =
+            json!({ "name": name, "in": place, "required": place == "path", "schema": schema });
+        merge_note(plain, read_note(&format!("/parameters/{name}")))
+    };
+    variable.map(|name| (name, "path")).chain(query).chain(headers).map(describe).collect()
+}
+
+/// Lists the scopes of an operation. A bearer token needs one of them.
+fn describe_security(operation: Operation) -> Value {
+    match operation.access_rule() {
+        AccessRule::Open(scope) => json!([{}, { "bearer": [scope.as_str()] }]),
+        AccessRule::Token => json!([{ "bearer": [] }]),
+        AccessRule::Scoped(scopes) => {
+            scopes.iter().map(|scope| json!({ "bearer": [scope.as_str()] })).collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn references<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
+        match value {
+            Value::Object(fields) => {
+                found.extend(fields.get("$ref").and_then(Value::as_str));
+                fields.values().for_each(|value| references(value, found));
+            }
+            Value::Array(list) => list.iter().for_each(|value| references(value, found)),
+            _ => {}
+        }
+    }
+
+    #[test]
+    fn every_operation_is_described_and_nothing_else() {
+        let document = build_document();
+        let paths = document["paths"].as_object().unwrap();
+        for operation in Operation::ALL {
+            let method = operation.method().as_str().to_lowercase();
+            let entry = &paths[operation.path()][&method];
+            assert_eq!(entry["operationId"], operation.name(), "{operation:?}");
+            assert!(entry["summary"].is_string() && entry["tags"].is_array(), "{operation:?}");
+            let mut bodies = entry["requestBody"]["content"].as_object().into_iter().flatten();
+            assert!(bodies.all(|(_, body)| !body["example"].is_null()), "{operation:?}");
+            let responses = entry["responses"].as_object().unwrap().values();
+            for part in responses.chain(entry["parameters"].as_array().unwrap()) {
+                assert!(part["description"].is_string(), "{part}");
+            }
+        }
+        let described: usize = paths.values().map(|path| path.as_object().unwrap().len()).sum();
+        assert_eq!(described, Operation::ALL.len());
+    }
+
+    #[test]
+    fn every_reference_leads_somewhere() {
+        let document = build_document();
+        let mut found = Vec::new();
+        references(&document, &mut found);
+        assert!(found.len() > Operation::ALL.len(), "{}", found.len());
+        for reference in found {
+            let pointer = reference.strip_prefix('#').unwrap();
+            assert!(document.pointer(pointer).is_some(), "{reference}");
+        }
+    }
+
+    #[test]
+    fn the_schemas_of_answers_allow_new_fields() {
+        let document = build_document();
+        let mut open = Vec::new();
+        for path in document["paths"].as_object().unwrap().values() {
+            path.as_object().unwrap().values().for_each(|m| references(&m["responses"], &mut open));
+        }
+        while let Some(reference) = open.pop() {
+            let schema = document.pointer(&reference[1..]).unwrap();
+            assert_ne!(schema["additionalProperties"], false, "{reference}");
+            references(schema, &mut open);
+        }
+        let request = &document["components"]["schemas"]["RecommendRequest"];
+        assert_eq!(request["additionalProperties"], false);
+    }
+}

@@ -1,0 +1,359 @@
+//! Calls to nodes. The router calls one node after the other within the deadline, never two at once. It repeats a
+//! write only if the previous attempt provably had no effect.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::policy::HomeStatus;
+use bailiwick_core::routing::{RequestRoute, RouteTarget};
+use bailiwick_proto::call_version::CallVersion;
+use bailiwick_proto::envelope::PublicCall;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::CallEffect;
+use bytes::Bytes;
+use prost::Message;
+use rand::Rng as _;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+
+use crate::admission::admitted_request::AdmittedRequest;
+use crate::metrics::{CallLabels, CallOutcome};
+use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY, unreachable_failure};
+use crate::topology::node_client::{is_from_service, is_provably_unsent};
+use crate::topology::{ClusterView, UpstreamNode};
+
+/// The most nodes that one request calls in one domain.
+const NODES_PER_TARGET: usize = 2;
+
+/// The time that a healthy node needs at most to answer a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// One node to call, and its rank in the route.
+struct UpstreamAttempt {
+    node: Arc<UpstreamNode>,
+    home_status: HomeStatus,
+    rank: AttemptRank,
+}
+
+/// The rank of a node in the route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AttemptRank {
+    /// In the first of several domains. It has until half the timeout.
+    FirstOfSeveral,
+    /// In any other position.
+    Other,
+}
+
+/// The result of one attempt.
+enum AttemptResult<T> {
+    /// An answer, or a failure that another node would repeat.
+    Settled(Result<T, Failure>),
+    /// Another node may succeed. This attempt had no effect, or was a read.
+    TryNext(Failure),
+}
+
+impl RouterState {
+    /// Calls the request's method on the nodes of its route, one after the other. `messages` are the encoded request,
+    /// and only nodes that know `version` take them. The request's timeout begins here: the body has one of its own.
+    pub(crate) async fn call_nodes<T: Message + Default>(
+        &self,
+        admitted: &AdmittedRequest,
+        messages: Vec<Bytes>,
+        version: CallVersion,
+    ) -> Result<T, Failure> {
+        let deadline = Instant::now() + admitted.patience;
+        let version = version.max(admitted.version_needed());
+        let _permit = self.acquire_permit(admitted, deadline).await?;
+        let effect = admitted.operation.effect();
+        let attempts = plan_attempts(&self.cluster_view.current(), &admitted.route, version);
+        let mut last = unreachable_failure();
+        for (at, attempt) in attempts.iter().enumerate() {
+            let started_at = Instant::now();
+            let timeout = attempt_timeout(admitted, effect, &attempts, at, (started_at, deadline));
+            if timeout.is_zero() {
+                continue;
+            }
+            if at > 0 {
+                self.metrics.fallbacks.inc();
+            }
+            let call = PublicCall {
+                path: version.prefix_path(&admitted.operation.grpc_path()),
+                caller: admitted.to_caller(attempt.home_status),
+                messages: messages.clone(),
+            };
+            match self.attempt_call(&attempt.node, effect, call, timeout).await {
+                AttemptResult::Settled(result) => {
+                    if result.is_ok() {
+                        self.record_latency(admitted.operation, started_at.elapsed());
+                    }
+                    return result;
+                }
+                AttemptResult::TryNext(failure) => last = failure,
+            }
+        }
+        Err(last)
+    }
+
+    async fn attempt_call<T: Message + Default>(
+        &self,
+        node: &UpstreamNode,
+        effect: CallEffect,
+        call: PublicCall,
+        timeout: Duration,
+    ) -> AttemptResult<T> {
+        let started_at = Instant::now();
+        let in_flight = node.health.track_request();
+        let answer = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
+        drop(in_flight);
+        let (outcome, result) = match answer {
+            Ok(Ok(response)) => (CallOutcome::Answered, AttemptResult::Settled(Ok(response))),
+            Ok(Err(status)) => classify_status(status, effect),
+            Err(_) => (CallOutcome::TimedOut, timeout_result(effect)),
+        };
+        self.record_outcome(node, outcome, started_at.elapsed());
+        result
+    }
+
+    fn record_outcome(&self, node: &UpstreamNode, outcome: CallOutcome, after: Duration) {
+        let labels = CallLabels { domain: node.domain().to_string(), outcome };
+        self.metrics.node_calls.get_or_create(&labels).inc();
+        self.metrics.node_call_seconds.observe(after.as_secs_f64());
+        let site = &node.endpoint.site;
+        match outcome {
+            CallOutcome::Answered | CallOutcome::Refused => {
+                if node.health.record_answer(after) {
+                    tracing::info!(node = %site.name, "a node is back");
+                }
+            }
+            // Otherwise a client with a timeout of 1 ms could mark all nodes down.
+            CallOutcome::TimedOut if after < PROBE_TIMEOUT => {}
+            CallOutcome::TimedOut | CallOutcome::Lost => {
+                if node.health.record_failure() {
+                    tracing::warn!(node = %site.name, domain = %site.domain, "a node is down");
+                }
+            }
+        }
+    }
+
+    /// Checks that a node answers, and brings back one that was down.
+    pub(crate) async fn probe_node(&self, node: &UpstreamNode) {
+        let (started_at, timeout) = (Instant::now(), PROBE_TIMEOUT);
+        let outcome = match tokio::time::timeout(timeout, node.client.probe(timeout)).await {
+            Ok(Ok(())) => CallOutcome::Answered,
+            Ok(Err(status)) => classify_status::<()>(status, CallEffect::Read).0,
+            Err(_) => CallOutcome::TimedOut,
+        };
+        self.record_outcome(node, outcome, started_at.elapsed());
+    }
+}
+
+/// Returns the timeout of one attempt. A read in the first of several domains has until half the request's timeout.
+/// Each later read gets half of the remaining time, and the last one gets all of it.
+fn attempt_timeout(
+    admitted: &AdmittedRequest,
+    effect: CallEffect,
+    attempts: &[UpstreamAttempt],
+    at: usize,
+    (now, deadline): (Instant, Instant),
+) -> Duration {
+    let left = deadline.saturating_duration_since(now);
+    let (this, others) = attempts.get(at..).and_then(<[_]>::split_first).unzip();
+    match (effect, this.map(|attempt| attempt.rank)) {
+        // INVARIANT: no second write begins while the first may still be in progress.
+        (CallEffect::Write, _) => left,
+        (CallEffect::Read, Some(AttemptRank::FirstOfSeveral)) => {
+            left.saturating_sub(admitted.patience / 2)
+        }
+        (CallEffect::Read, _) if others.is_none_or(<[_]>::is_empty) => left,
+        (CallEffect::Read, _) => left / 2,
+    }
+}
+
+/// Chooses up to two nodes of each domain: first one that is awake, otherwise by the power of two choices. The domains
+/// keep the order of the route. A call that older nodes don't take may try all nodes.
+fn plan_attempts(
+    view: &ClusterView,
+    route: &RequestRoute,
+    version: CallVersion,
+) -> Vec<UpstreamAttempt> {
+    let wanted = if version == CallVersion::FIRST { NODES_PER_TARGET } else { view.nodes.len() };
+    let RequestRoute::Forward(targets) = route else { return Vec::new() };
+    let mut attempts = Vec::new();
+    for (at, target) in targets.iter().enumerate() {
+        let rank = if at == 0 && targets.len() > 1 {
+            AttemptRank::FirstOfSeveral
+        } else {
+            AttemptRank::Other
+        };
+        let nodes = pick_nodes(view, target, wanted).into_iter();
+        attempts.extend(nodes.map(|node| UpstreamAttempt {
+            node,
+            home_status: target.home_status,
+            rank,
+        }));
+    }
+    attempts
+}
+
+pub(crate) fn pick_nodes(
+    view: &ClusterView,
+    target: &RouteTarget,
+    wanted: usize,
+) -> Vec<Arc<UpstreamNode>> {
+    let up =
+        view.nodes.iter().filter(|node| *node.domain() == target.domain && node.health.is_up());
+    let (draining, mut living): (Vec<_>, Vec<_>) = up.partition(|node| node.health.is_draining());
+    let mut picked = Vec::with_capacity(wanted);
+    let awake = living.iter().position(|node| node.health.is_awake_with_room());
+    picked.extend(awake.map(|at| Arc::clone(living.swap_remove(at))));
+    while picked.len() < wanted && !living.is_empty() {
+        let mut rng = rand::rng();
+        let (one, other) = (rng.random_range(0..living.len()), rng.random_range(0..living.len()));
+        let cost =
+            |at: usize| living.get(at).map_or(f64::INFINITY, |node| node.health.estimate_cost());
+        let best = if cost(one) <= cost(other) { one } else { other };
+        picked.push(Arc::clone(living.swap_remove(best)));
+    }
+    picked.extend(draining.into_iter().take(wanted - picked.len()).cloned());
+    picked
+}
+
+/// Returns the result of an attempt that timed out. A read can be repeated, but the outcome of a write is unknown.
+fn timeout_result<T>(effect: CallEffect) -> AttemptResult<T> {
+    match effect {
+        CallEffect::Read => {
+            let words = "no node answered within the deadline";
+            AttemptResult::TryNext(
+                Failure::new(ErrorKind::Unavailable, words)
+                    .with_retry_after(UNAVAILABLE_RETRY_DELAY),
+            )
+        }
+        CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
+    }
+}
+
+fn uncertain_failure() -> Failure {
+    let words = "the outcome is not known; send the same request with the same ids again";
+    Failure::new(ErrorKind::Uncertain, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
+}
+
+/// Classifies a failed call. A status with an error kind comes from the node, any other from the transport.
+fn classify_status<T>(status: Status, effect: CallEffect) -> (CallOutcome, AttemptResult<T>) {
+    if is_from_service(&status) {
+        return (CallOutcome::Refused, classify_failure(status.into(), effect));
+    }
+    // The transport's message may contain addresses, so it is not passed on.
+    match status.code() {
+        // The node has no such method, so it did nothing. Another one may run a newer release.
+        Code::Unimplemented => (CallOutcome::Refused, AttemptResult::TryNext(unknown_method())),
+        _ if is_provably_unsent(&status) => {
+            (CallOutcome::Lost, AttemptResult::TryNext(unreachable_failure()))
+        }
+        // tonic's own timer ends a late call as `Cancelled`.
+        Code::DeadlineExceeded | Code::Cancelled => (CallOutcome::TimedOut, timeout_result(effect)),
+        _ => {
+            let result = match effect {
+                CallEffect::Read => AttemptResult::TryNext(unreachable_failure()),
+                CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
+            };
+            (CallOutcome::Lost, result)
+        }
+    }
+}
+
+/// Classifies a failure that the node itself returned.
+fn classify_failure<T>(failure: Failure, effect: CallEffect) -> AttemptResult<T> {
+    match (failure.kind, effect) {
+        // The call provably had no effect. Another node of the domain may be able to answer.
+        (ErrorKind::Unavailable | ErrorKind::Overloaded, _)
+        | (ErrorKind::Broken | ErrorKind::Uncertain, CallEffect::Read) => {
+            AttemptResult::TryNext(failure)
+        }
+        _ => AttemptResult::Settled(Err(failure)),
+    }
+}
+
+fn unknown_method() -> Failure {
+    let words = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
+    Failure::new(ErrorKind::Unavailable, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use bailiwick_proto::v1;
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+    use tonic::transport::Endpoint;
+
+    use super::*;
+    use crate::topology::node_client::NodeClient;
+
+    const PING_INTERVAL: Duration = Duration::from_millis(100);
+    /// The first frame of an HTTP/2 server: settings without a value.
+    const SETTINGS_FRAME: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+
+    async fn call(address: SocketAddr, timeout: Duration) -> Status {
+        let endpoint = Endpoint::try_from(format!("http://{address}")).unwrap();
+        let endpoint =
+            endpoint.http2_keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
+        let erase = PublicCall {
+            path: "/bailiwick.v1.Person/Erase".to_owned(),
+            caller: Default::default(),
+            messages: vec![Bytes::new()],
+        };
+        let client = NodeClient::new(endpoint.connect_lazy());
+        client.call::<v1::ErasureReceipt>(erase, timeout).await.unwrap_err()
+    }
+
+    /// Calls a node that takes the call, and then answers neither the call nor pings.
+    async fn call_frozen_node(timeout: Duration) -> Status {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.write_all(&SETTINGS_FRAME).await.unwrap();
+            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.unwrap();
+            std::future::pending().await
+        };
+        tokio::select! {
+            status = call(listener.local_addr().unwrap(), timeout) => status,
+            () = serve => unreachable!(),
+        }
+    }
+
+    /// Compares the outcome of a failed call, whether another node may be called, and the kind of failure.
+    fn check(status: &Status, effect: CallEffect, expected: (CallOutcome, bool, ErrorKind)) {
+        let (outcome, result) = classify_status::<()>(status.clone(), effect);
+        let (is_next, failure) = match result {
+            AttemptResult::TryNext(failure) => (true, failure),
+            AttemptResult::Settled(result) => (false, result.unwrap_err()),
+        };
+        assert_eq!((outcome, is_next, failure.kind), expected, "{effect:?} {status:?}");
+    }
+
+    #[tokio::test]
+    async fn a_write_that_may_have_arrived_is_not_sent_to_another_node() {
+        let status = call_frozen_node(Duration::from_secs(10)).await;
+        assert_eq!(status.code(), Code::Unavailable, "{status:?}");
+        check(&status, CallEffect::Write, (CallOutcome::Lost, false, ErrorKind::Uncertain));
+        check(&status, CallEffect::Read, (CallOutcome::Lost, true, ErrorKind::Unavailable));
+    }
+
+    #[tokio::test]
+    async fn a_write_that_was_never_sent_may_go_to_another_node() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        drop(listener);
+        let status = call(address, Duration::from_secs(10)).await;
+        check(&status, CallEffect::Write, (CallOutcome::Lost, true, ErrorKind::Unavailable));
+    }
+
+    #[tokio::test]
+    async fn a_late_node_is_late_and_not_lost() {
+        let status = call_frozen_node(PING_INTERVAL / 4).await;
+        check(&status, CallEffect::Write, (CallOutcome::TimedOut, false, ErrorKind::Uncertain));
+        check(&status, CallEffect::Read, (CallOutcome::TimedOut, true, ErrorKind::Unavailable));
+    }
+}
