@@ -1,13 +1,11 @@
 //! `bailiwick status`: the cluster in words.
 
+use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
 
 use super::survey::ClusterSurvey;
 use super::{OperationError, OperatorSession, print_line};
-
-const DAY_SECONDS: i64 = 24 * 60 * 60;
-const START_FAILURE: &str = "it can't start";
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {

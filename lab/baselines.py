@@ -1,7 +1,7 @@
 """Writes slates of well-known recommenders, for `bailiwick eval --against`.
 
     pip install numpy scipy implicit
-    python3 cli/bench/baselines.py SPLIT OUT [--models knn,ials,ease] [--threads 2]
+    python3 lab/baselines.py SPLIT OUT [--models knn,ials,ease] [--threads 2]
 
 SPLIT is a folder with train.tsv.gz and test.tsv.gz. It may also have users.tsv.gz or user_map.tsv.gz. If that file has
 ages, only adults are trained on and evaluated, as in `bailiwick eval`.
