@@ -17,6 +17,7 @@ pub mod power_loss;
 pub mod process_faults;
 pub mod proxy;
 pub mod report;
+pub mod short_run;
 pub mod sim;
 mod system;
 pub mod workload;

@@ -6,7 +6,7 @@ use bailiwick_chaos::load::{flood, overload};
 use bailiwick_chaos::netns::NetworkNamespaces;
 use bailiwick_chaos::sim::command as sim;
 use bailiwick_chaos::{
-    ChaosError, domain_outage, mutants, netns, power_loss, process_faults, report,
+    ChaosError, domain_outage, mutants, netns, power_loss, process_faults, report, short_run,
 };
 use clap::{Parser, Subcommand};
 use tokio::runtime::Builder;
@@ -44,7 +44,7 @@ enum ChaosCommand {
     /// Run a command beside network namespaces, one for each domain, whose links can be bad. Needs root.
     Proxy(netns::NetnsArgs),
     /// Run `sim`, `live` and `power` for a short time, and print one report.
-    Report(report::ReportArgs),
+    Report(short_run::ReportArgs),
 }
 
 impl ChaosCommand {
@@ -123,6 +123,6 @@ async fn run_command(
             netns::run(&args, namespaces).await?;
             report::Report::new(Vec::new())
         }
-        ChaosCommand::Report(args) => report::run(&args, namespaces).await?,
+        ChaosCommand::Report(args) => short_run::run(&args, namespaces).await?,
     })
 }

@@ -10,4 +10,5 @@ mod machine;
 pub mod pki;
 pub mod policy;
 pub mod serve;
+mod setup;
 mod telemetry;

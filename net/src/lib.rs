@@ -14,6 +14,7 @@ mod log_throttle;
 pub mod mesh;
 pub mod metrics;
 pub mod quic;
+pub mod renewal;
 pub mod resolve;
 pub mod rpc;
 pub mod tls;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_raft::mutant::{Mutant, is_planted};
-use bailiwick_raft::snapshot::log_reserve::LogReserve;
 use bailiwick_raft::store::blocking::BlockingExecutor;
+use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{FileSystem, RealDisk, SyncMode, WriteAheadLog, WriterMode};
 use ring::rand::SystemRandom;

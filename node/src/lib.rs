@@ -4,6 +4,7 @@ pub mod authority;
 pub mod blobs;
 pub mod catalog;
 pub mod cluster;
+mod components;
 pub mod config;
 pub mod consent_receipt;
 pub mod control;

@@ -12,11 +12,11 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::cluster::RaftGroup;
+use crate::components::NodeComponents;
 use crate::crypto::KeyRing as _;
 use crate::index_sync::GenerationEvent;
 use crate::proofs::RefusalKind;
 use crate::service::ClusterService;
-use crate::start::NodeComponents;
 
 /// The metrics of one group. Position and digest are of one moment, so that those of two replicas at the same
 /// position can be compared.

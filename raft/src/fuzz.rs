@@ -6,16 +6,16 @@ use std::sync::Arc;
 use bailiwick_core::ids::GroupId;
 use bytes::Bytes;
 
-use crate::snapshot::log_reserve::LogReserve;
 use crate::snapshot::part::PartFile;
 use crate::snapshot::{SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
+use crate::store::log_reserve::LogReserve;
 use crate::store::rows::KeyValue;
 use crate::store::state::AppliedState;
 use crate::types::codec::Encode as _;
 use crate::types::{Entry, LogId, Vote};
-use crate::wal::record::LogRecord;
-use crate::wal::{LogPosition, record};
+use crate::wal::LogPosition;
+use crate::wal::record::{self, LogRecord};
 
 /// Decodes a frame of the log: first the bytes as they are, then the same bytes with a valid checksum.
 pub fn decode_log_record(bytes: &[u8]) {

@@ -9,13 +9,13 @@ use bailiwick_base::secret::FileError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::ProcessRole;
-use bailiwick_net::certificates::ProcessCertificates;
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::TlsError;
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::certificates::{MutualTlsConnector, PublicCertificate, RouterCertificates};
+use crate::config::console::ConsoleConfig;
 use crate::config::{RouterConfig, RoutingConfig};
-use crate::console::ConsoleConfig;
 use crate::topology::NodeConnector;
 
 /// The most connections that wait to be accepted. Clients open many at once when answers are late. The system drops

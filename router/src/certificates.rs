@@ -7,9 +7,8 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::certificates::{
-    CertificateCell, FILE_CHECK_INTERVAL, FileStamps, ProcessCertificates,
-};
+use bailiwick_net::certificates::{CertificateCell, FILE_CHECK_INTERVAL, FileStamps};
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::TlsError;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::Topology;

@@ -13,10 +13,11 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_proto::address::HostAddress;
+
+use crate::config::console::ConsoleConfig;
 use network::IpNetwork;
 
-use crate::console::ConsoleConfig;
-
+pub mod console;
 pub mod network;
 mod raw;
 

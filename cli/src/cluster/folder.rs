@@ -16,28 +16,17 @@ use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_node::crypto::KeyFolder;
 
-use super::OperationError;
 use super::args::AccessArgs;
 use super::roster::MachineRoster;
+use crate::setup::{OperationError, read_or_empty};
 
 pub(super) const SETTINGS_FILE: &str = "settings.toml";
-pub(crate) const JWKS_FILE: &str = "jwks.json";
 const ROSTER_FILE: &str = "roster.toml";
 
 pub(super) struct OperatorFolder {
     pub(super) dir: PathBuf,
     pub(super) bundle: TrustBundle,
     pub(super) domain: DomainId,
-}
-
-/// Reads a text file. One that is missing counts as empty.
-pub(crate) fn read_or_empty(path: &Path) -> Result<String, FileError> {
-    match std::fs::read_to_string(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
-        read => {
-            Ok(read.map_err(FileError::io("read", path))?.trim_start_matches('\u{feff}').to_owned())
-        }
-    }
 }
 
 impl OperatorFolder {

@@ -3,9 +3,9 @@
 use bailiwick_base::secret::{self, FileError};
 
 use super::args::{AccessArgs, InitArgs};
-use super::folder::{JWKS_FILE, SETTINGS_FILE};
-use super::{OperationError, print_line};
-use crate::machine::check_settings;
+use super::folder::SETTINGS_FILE;
+use crate::setup::settings::check_settings;
+use crate::setup::{JWKS_FILE, OperationError, print_line};
 
 impl InitArgs {
     fn format_settings(&self) -> String {

@@ -10,12 +10,13 @@ use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_proto::edge::{Founding, Invitation, KnownNode};
 
+use super::OperatorSession;
 use super::args::{InviteArgs, InvitedRole};
-use super::folder::{JWKS_FILE, SETTINGS_FILE, read_or_empty};
-use super::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
+use super::folder::SETTINGS_FILE;
 use super::roster::{MachineRoster, RosterNode};
-use super::{OperationError, OperatorSession};
-use crate::machine::{advertised_addresses, check_settings};
+use crate::setup::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
+use crate::setup::settings::{advertised_addresses, check_settings};
+use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 /// The line of a first node holds the domain's secrets, and lets a machine found. So it ends soon.
 const FOUNDING_MINUTES_MAX: u64 = 60;

@@ -6,8 +6,9 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{Credentials, EpochKey};
 
+use super::OperatorSession;
 use super::survey::ClusterSurvey;
-use super::{OperationError, OperatorSession, print_line};
+use crate::setup::{OperationError, print_line};
 
 const ISSUER_LIFETIME: Duration = Duration::from_secs(8 * 7 * 24 * 60 * 60);
 

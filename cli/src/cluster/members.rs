@@ -5,10 +5,11 @@ use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1;
 use tokio::time::{Instant, sleep};
 
+use super::OperatorSession;
 use super::args::{InviteArgs, InvitedRole};
 use super::session::{POLL_INTERVAL, STATEMENT_TIME_MAX};
 use super::survey::ClusterSurvey;
-use super::{OperationError, OperatorSession, print_line};
+use crate::setup::{OperationError, print_line};
 
 /// Routers hear of a drained node with their next lease, and then finish what they have sent to it.
 pub(super) const ROUTER_DELAY: std::time::Duration = std::time::Duration::from_millis(2200);
@@ -150,7 +151,9 @@ impl OperatorSession {
         let region = region.parse().map_err(OperationError::refused)?;
         // What the invitation needs is checked before the node goes.
         self.folder.load_root()?;
-        host.as_deref().map(|host| crate::machine::advertised_addresses(host, 0)).transpose()?;
+        host.as_deref()
+            .map(|host| crate::setup::settings::advertised_addresses(host, 0))
+            .transpose()?;
         self.remove(&name).await?;
         let (name, role) = (Some(with.unwrap_or(name)), InvitedRole::Node);
         self.invite(&InviteArgs {

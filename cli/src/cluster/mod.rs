@@ -4,10 +4,8 @@
 //! certificate of the role `operator`. So they work without a router and without the login.
 
 mod args;
-mod error;
 mod folder;
 mod init;
-pub(crate) mod invitation;
 mod invite;
 mod keys;
 mod members;
@@ -18,18 +16,10 @@ mod session;
 mod status;
 mod survey;
 
-use std::io::Write as _;
-
 use self::args::ClusterCommand;
 pub(crate) use self::args::{ClusterArgs, StatusArgs};
-pub(crate) use self::error::OperationError;
-pub(crate) use self::folder::{JWKS_FILE, read_or_empty};
 use self::session::OperatorSession;
-
-/// Prints a result. A reader that has gone is no error.
-pub(crate) fn print_line(text: impl std::fmt::Display) {
-    let _ = writeln!(std::io::stdout(), "{text}");
-}
+use crate::setup::{OperationError, print_line};
 
 impl ClusterArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {

@@ -7,8 +7,9 @@ use bailiwick_node::cluster::{GroupRecovery, plan_recovery};
 use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;
 
+use super::OperatorSession;
 use super::survey::ClusterSurvey;
-use super::{OperationError, OperatorSession, print_line};
+use crate::setup::{OperationError, print_line};
 
 fn describe_loss(recovery: &GroupRecovery) -> String {
     let content = match recovery.group.parse() {

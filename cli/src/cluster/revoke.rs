@@ -8,10 +8,11 @@ use bailiwick_net::certificates::CertificateDetails;
 use bailiwick_proto::edge::Revocation;
 use bailiwick_proto::edge::operation::Action;
 
+use super::OperatorSession;
 use super::args::RevokeArgs;
-use super::invitation::{founding_issuer_hash, line_to_invitation};
 use super::members::ROUTER_DELAY;
-use super::{OperationError, OperatorSession, print_line};
+use crate::setup::invitation::{founding_issuer_hash, line_to_invitation};
+use crate::setup::{OperationError, print_line};
 
 impl OperatorSession {
     pub(super) async fn revoke(&self, args: &RevokeArgs) -> Result<(), OperationError> {

@@ -17,11 +17,11 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use super::OperationError;
 use super::args::AccessArgs;
 use super::folder::OperatorFolder;
 use super::roster::RosterNode;
 use super::survey::{ClusterSurvey, choose_survey};
+use crate::setup::OperationError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The wait for a node that its peers don't reach. Mostly it is gone.

@@ -4,8 +4,11 @@ use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
 
+use super::OperatorSession;
 use super::survey::ClusterSurvey;
-use super::{OperationError, OperatorSession, print_line};
+use crate::setup::{OperationError, print_line};
+
+const START_FAILURE: &str = "it can't start";
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bailiwick_auth::{TokenSettings, TokenVerifier};
-use bailiwick_net::certificates::ProcessCertificates;
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::{NodeConfig, RawConfig};
@@ -16,7 +16,7 @@ use bailiwick_proto::address::HostAddress;
 use bailiwick_router::RouterConfig;
 use futures::future::join_all;
 
-use crate::cluster::{OperationError, print_line};
+use crate::setup::{OperationError, print_line};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -17,7 +17,7 @@ use bailiwick_proto::edge::{Founding, Invitation, JoinAnswer, JoinRequest};
 use bailiwick_proto::failure::Failure;
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::OperationError;
+use crate::setup::OperationError;
 
 /// The machines of a domain may all start at once, so the first node gets this long.
 const WAIT_MAX: Duration = Duration::from_secs(300);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
 
-use crate::cluster::{OperationError, print_line};
+use crate::setup::{OperationError, print_line};
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum ProcessKind {

@@ -17,13 +17,13 @@ use bailiwick_node::machine::ISSUER_DIR;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};
-use super::settings::{
+use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
+use crate::setup::invitation::line_to_invitation;
+use crate::setup::settings::{
     IDENTITY_DIR, MachineLayout, PERMIT_FILE, POLICIES_DIR, TRUST_DIR, advertised_addresses,
     parse_node_config,
 };
-use crate::cluster::invitation::line_to_invitation;
-use crate::cluster::{JWKS_FILE, OperationError, read_or_empty};
-use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
+use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 /// The file that names the invitation with which the folder was made.
 const MARK_FILE: &str = "joined";

@@ -4,9 +4,7 @@ mod doctor;
 mod enroll;
 mod example_config;
 mod join;
-mod settings;
 
 pub(crate) use doctor::DoctorArgs;
 pub(crate) use example_config::ExampleArgs;
 pub(crate) use join::JoinArgs;
-pub(crate) use settings::{advertised_addresses, check_settings};

@@ -1,18 +1,17 @@
-//! Certificates: the identity that they prove, the roots that are trusted, and their signing, renewal and revocation.
+//! Certificates: the identity that they prove, the roots that are trusted, and their signing and revocation.
 //!
 //! ```text
 //! root key (with the operator) ─ signs ─> operators, invitations, long-lived certificates
 //!                              └ signs ─> issuing key (on one node, some weeks) ─ signs ─> nodes, routers (some days)
 //! ```
 
-mod authority;
+pub(crate) mod authority;
 mod credentials;
 mod details;
 mod file_stamps;
 pub mod identity;
 mod open_connections;
 pub mod pki;
-mod process;
 #[cfg(test)]
 mod tests;
 pub mod trust;
@@ -24,4 +23,3 @@ pub use details::is_name_revoked;
 pub use details::{CertificateDetails, hash_public_key};
 pub use file_stamps::{FILE_CHECK_INTERVAL, FileStamps};
 pub(crate) use open_connections::{ConnectionGuard, OpenConnections};
-pub use process::{CertificateExpiry, ProcessCertificates};

@@ -9,8 +9,8 @@ use bailiwick_core::time::DAY;
 use bailiwick_proto::edge::{Credentials, Issuer, Revocation};
 
 use super::pki::{self, CertificateLifetimes};
-use super::process::is_due;
 use super::*;
+use crate::renewal::{ProcessCertificates, is_due};
 use crate::tls::PeerVerifier;
 use crate::{ProcessIdentity, TrustBundle};
 

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bailiwick_net::SharedTrust;
-use bailiwick_net::certificates::ProcessCertificates;
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_proto::address::HostAddress;
 use futures::future::join_all;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::LedgerRefusal;
-use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::grpc::PeerInfo;
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::operations_server::Operations;
 use bailiwick_proto::edge::{

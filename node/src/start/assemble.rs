@@ -5,18 +5,16 @@ use std::sync::Arc;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_net::Mesh;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::NodeServices;
 use super::error::StartError;
 use super::groups::{DerivedViews, StartContext};
 use crate::blobs::{BlobStore, BlobTransfer};
-use crate::catalog::ItemCatalog;
 use crate::cluster::{ClockMonitor, ControlClient, PeerStatuses, RaftGroup, RaftGroups};
+use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
-use crate::control::ControlState;
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
 use crate::decision_log::DecisionLog;
 use crate::environment::Environment;
@@ -24,11 +22,9 @@ use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers, NeighborListPositions, UserShardReader};
-use crate::machine::LocalMachine;
 use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
-use crate::proofs::RefusalCounters;
 use crate::recommend::PopularityCache;
 use crate::revision::RevisionKeys;
 use crate::service::{
@@ -47,38 +43,6 @@ pub(super) struct ServiceKeys<'a> {
     pub(super) domain_secret: DomainSecret,
     pub(super) receipt_seed: &'a SecretKey,
     pub(super) cluster_key: &'a SecretKey,
-}
-
-/// The parts of a running node that services and background tasks share.
-pub struct NodeComponents {
-    /// The context of all services.
-    pub context: Arc<ServiceContext>,
-    /// The links to other nodes.
-    pub mesh: Arc<Mesh>,
-    /// The last greeting of each peer.
-    pub peer_statuses: Arc<PeerStatuses>,
-    /// The Raft groups that run here.
-    pub groups: RaftGroups,
-    /// Packs, nodes, domains and models.
-    pub control: Arc<ControlState>,
-    /// Signs and proposes changes of `control`.
-    pub control_client: Arc<ControlClient>,
-    /// The counts of what this node has refused its peers.
-    pub refusals: Arc<RefusalCounters>,
-    /// The items in memory.
-    pub catalog: Arc<ItemCatalog>,
-    /// The users of this domain.
-    pub users: Arc<UserAccess>,
-    /// Revisions of this node's groups.
-    pub revisions: Arc<RevisionTracker>,
-    /// Events whose group lacks a quorum.
-    pub event_buffer: Arc<EventBuffer>,
-    /// Training, and the models that it makes.
-    pub learning: Arc<FederatedLearning>,
-    /// Index files, built here or fetched.
-    pub index_sync: Arc<IndexSync>,
-    /// Keys, certificates and disk.
-    pub machine: Arc<LocalMachine>,
 }
 
 impl NodeComponents {

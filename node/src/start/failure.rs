@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::grpc::{AcceptLimits, accept_connections};
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::ALPN_GRPC;
 use bailiwick_net::{ExpectedPeer, ProcessRole};
 use bailiwick_proto::failure::Failure;

@@ -26,13 +26,14 @@ use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::assemble::{NodeComponents, ServiceKeys};
+use super::assemble::ServiceKeys;
 use super::error::StartError;
 use crate::authority::MessageGate;
 use crate::catalog::{CatalogMachine, ItemCatalog, ProofCheckingMachine};
 use crate::cluster::{
     ClockMonitor, HelloBuilder, PeerStatuses, ProposalCheck, RaftGroup, RaftGroups,
 };
+use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
 use crate::crypto::keys::receipt_public_key;

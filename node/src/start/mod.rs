@@ -23,14 +23,14 @@ use std::time::Duration;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_ledger::{DomainSigner, SigningKey};
-use bailiwick_net::certificates::ProcessCertificates;
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
+use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::transport::Transport;
 use bailiwick_net::{Mesh, MeshConfig, ProcessIdentity, ProcessRole, SharedTrust, TrustBundle};
 use futures::future::{BoxFuture, join_all};
 use tokio::net::TcpListener;
 
-pub use assemble::NodeComponents;
+pub use crate::components::NodeComponents;
 pub use check_files::check_files;
 pub use error::StartError;
 pub use failure::explain_start_failure;

@@ -14,12 +14,12 @@ use openraft::errors::Fatal;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::NodeCore;
-use super::assemble::NodeComponents;
 use super::groups::AdvertisedAddresses;
 use super::registration::NodeRegistration;
 use crate::cluster::{
     MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop, run_pulse,
 };
+use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::control::NodeRecord;
 use crate::index_sync::maintain_index;

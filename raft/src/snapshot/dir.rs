@@ -9,10 +9,10 @@ use bailiwick_base::durable;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use super::log_reserve::LogReserve;
 use super::part::PartFile;
 use crate::snapshot::{SnapshotFile, TRAILER_BYTES};
 use crate::store::error::StoreError;
+use crate::store::log_reserve::LogReserve;
 
 /// The directory of one group's snapshots.
 #[derive(Debug)]

@@ -9,7 +9,6 @@
 //! ```
 
 pub mod dir;
-pub mod log_reserve;
 pub(crate) mod part;
 
 use std::fs::File;

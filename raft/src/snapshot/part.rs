@@ -11,8 +11,8 @@ use std::sync::Arc;
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::io::{Errno, retry_on_intr};
 
-use super::log_reserve::LogReserve;
 use crate::store::error::StoreError;
+use crate::store::log_reserve::LogReserve;
 
 /// The bytes after which the free room is checked again.
 const CHECK_INTERVAL_BYTES: u64 = 4 << 20;

@@ -10,6 +10,7 @@ pub mod data_dir;
 mod engine;
 pub mod error;
 pub mod group;
+pub mod log_reserve;
 pub mod machine;
 pub mod open;
 mod patch;

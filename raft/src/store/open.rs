@@ -19,7 +19,7 @@ use super::patch::finish_all_patches;
 use super::rows::STATE_KEY;
 use super::state::AppliedState;
 use super::view::clamp_to_group_keys;
-use crate::snapshot::log_reserve::LogReserve;
+use crate::store::log_reserve::LogReserve;
 
 /// The options of the store.
 #[derive(Debug, Clone)]

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_raft::adapter::{Raft, config};
-use bailiwick_raft::snapshot::log_reserve::LogReserve;
 use bailiwick_raft::snapshot::{Snapshot, SnapshotFile};
 use bailiwick_raft::store::StoreOptions;
+use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, TypeConfig, Vote};
 use futures::future::join_all;
 use openraft::Config;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
 use bailiwick_raft::adapter::state_machine::GroupOpenError;
-use bailiwick_raft::snapshot::log_reserve::LogReserve;
+use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::store::{StoreOptions, StoreRecovery};
 use bailiwick_raft::types::{Entry, LogId, Membership};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};

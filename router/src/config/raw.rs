@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigErrors, ENV_PREFIX, make_config_fault};
-use crate::console::RawConsole;
+use crate::config::console::RawConsole;
 
 /// The settings of a router. Its certificate says in which domain it stands.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

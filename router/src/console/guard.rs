@@ -10,7 +10,8 @@ use http::HeaderMap;
 use http::header::{COOKIE, HOST};
 
 use super::api::StaffCaller;
-use super::{ConsoleConfig, ConsoleError, SharedConsole};
+use super::{ConsoleError, SharedConsole};
+use crate::config::console::ConsoleConfig;
 
 pub(super) const SESSION_COOKIE: &str = "session";
 /// The time for a whole request, with its body.

@@ -10,7 +10,6 @@ mod guard;
 mod login;
 mod public_pages;
 mod sessions;
-mod settings;
 mod staff_pages;
 #[cfg(test)]
 mod tests;
@@ -26,11 +25,11 @@ use bailiwick_core::limits::BODY_BYTES_MAX;
 use bailiwick_core::policy::{Suspension, SuspensionScope};
 use bailiwick_pages::console::LawView;
 use bailiwick_proto::v1;
-pub use settings::{ConsoleConfig, RawConsole};
 use tokio::sync::Semaphore;
 
 use self::error::ConsoleError;
 use self::sessions::SessionStore;
+use crate::config::console::{CALLBACK_PATH, ConsoleConfig};
 use crate::state::RouterState;
 
 /// The state that all requests of the console share.
@@ -64,7 +63,7 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
     let mut entrance = Router::new()
         .route("/", get(Redirect::to("/console")))
         .route("/console/login", get(login::begin_login))
-        .route(login::CALLBACK_PATH, get(login::finish_login));
+        .route(CALLBACK_PATH, get(login::finish_login));
     if console.config.dev_site.is_some() {
         private = private.route("/console/dev/keys", post(dev::enrol_key));
         entrance = entrance

@@ -14,8 +14,8 @@ use bailiwick_proto::edge::{Credentials, Issuer, RenewRequest};
 use parking_lot::Mutex;
 use tokio::time::{Instant, interval, timeout};
 
-use super::authority::BACKDATING_MS;
-use super::{
+use crate::certificates::authority::BACKDATING_MS;
+use crate::certificates::{
     CertificateDetails, FILE_CHECK_INTERVAL, FileStamps, read_credentials, write_credentials,
 };
 use crate::grpc::{ChannelFactory, status_to_failure};
@@ -210,7 +210,7 @@ impl ProcessCertificates {
 }
 
 /// A certificate of an issuing key is due after a third of its life, or once the domain has a newer issuing key.
-pub(super) fn is_due(chain: &[CertificateDetails], issuer: &Issuer, now: UnixMillis) -> bool {
+pub(crate) fn is_due(chain: &[CertificateDetails], issuer: &Issuer, now: UnixMillis) -> bool {
     let [own, signer, ..] = chain else { return false };
     // One that follows a revocation is not backdated. If it is shorter than the backdating, its beginning counts.
     let made = Some(own.not_before.0 + BACKDATING_MS).filter(|made| *made < own.not_after.0);

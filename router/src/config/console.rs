@@ -9,10 +9,12 @@ use bailiwick_base::secret;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-use super::login::CALLBACK_PATH;
 use crate::config::ConfigFault;
 
 const SCOPES: [&str; 4] = ["profile", "policy:read", "policy:write", "policy:approve"];
+
+/// The path at which a provider returns the browser after a login.
+pub(crate) const CALLBACK_PATH: &str = "/console/callback";
 
 /// The section as it is written. `deploy/config/router.toml` explains its keys.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, schemars::JsonSchema)]
@@ -49,12 +51,12 @@ pub struct RawConsole {
 #[derive(Clone)]
 pub struct ConsoleConfig {
     /// The console's address, as browsers write it in `Origin`.
-    pub(super) origin: String,
-    pub(super) login: Option<Arc<LoginClient>>,
-    pub(super) has_public_page: bool,
-    pub(super) comment_url: Option<String>,
+    pub(crate) origin: String,
+    pub(crate) login: Option<Arc<LoginClient>>,
+    pub(crate) has_public_page: bool,
+    pub(crate) comment_url: Option<String>,
     /// The address of `bailiwick dev`, which asks for one-time links and signs its people's browser keys.
-    pub(super) dev_site: Option<String>,
+    pub(crate) dev_site: Option<String>,
 }
 
 impl std::fmt::Debug for ConsoleConfig {

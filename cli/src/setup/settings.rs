@@ -8,14 +8,14 @@ use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::{Invitation, KnownNode};
 use toml::{Table, Value};
 
-use crate::cluster::{JWKS_FILE, OperationError};
+use crate::setup::{JWKS_FILE, OperationError};
 
 const NODE_PORT: u16 = 7000;
 const ROUTER_PORT: u16 = 8080;
-pub(super) const IDENTITY_DIR: &str = "identity";
-pub(super) const TRUST_DIR: &str = "trust";
-pub(super) const POLICIES_DIR: &str = "policies";
-pub(super) const PERMIT_FILE: &str = "may-found";
+pub(crate) const IDENTITY_DIR: &str = "identity";
+pub(crate) const TRUST_DIR: &str = "trust";
+pub(crate) const POLICIES_DIR: &str = "policies";
+pub(crate) const PERMIT_FILE: &str = "may-found";
 
 /// Returns the ports for peers, for routers and for health.
 fn node_ports(first: u32) -> [u16; 3] {
@@ -40,11 +40,11 @@ pub(crate) fn advertised_addresses(
 }
 
 /// The places and addresses of one machine.
-pub(super) struct MachineLayout {
-    pub(super) dir: PathBuf,
-    pub(super) data_dir: PathBuf,
-    pub(super) host: String,
-    pub(super) bind: IpAddr,
+pub(crate) struct MachineLayout {
+    pub(crate) dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) host: String,
+    pub(crate) bind: IpAddr,
 }
 
 fn table<const N: usize>(entries: [(&str, String); N]) -> Table {
@@ -82,7 +82,7 @@ impl MachineLayout {
         Ok(settings)
     }
 
-    pub(super) fn build_node_config(
+    pub(crate) fn build_node_config(
         &self,
         invitation: &Invitation,
         seeds: &[&KnownNode],
@@ -120,7 +120,7 @@ impl MachineLayout {
         Ok(config)
     }
 
-    pub(super) fn build_router_config(
+    pub(crate) fn build_router_config(
         &self,
         invitation: &Invitation,
         nodes: &[&KnownNode],
@@ -149,7 +149,7 @@ impl MachineLayout {
     }
 }
 
-pub(super) fn parse_node_config(config: Table) -> Result<NodeConfig, OperationError> {
+pub(crate) fn parse_node_config(config: Table) -> Result<NodeConfig, OperationError> {
     let raw: RawConfig = config.try_into().map_err(OperationError::refused)?;
     raw.try_into().map_err(OperationError::refused)
 }

@@ -8,9 +8,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
-use super::OperationError;
+use crate::setup::OperationError;
 
-pub(super) const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 const PREFIX: &str = "bailiwick-invitation-";
 const CHECKSUM_BYTES: usize = 4;
 
@@ -18,13 +18,13 @@ fn checksum(body: &[u8]) -> Vec<u8> {
     Sha256::digest(body).into_iter().take(CHECKSUM_BYTES).collect()
 }
 
-pub(super) fn invitation_to_line(invitation: &Invitation) -> String {
+pub(crate) fn invitation_to_line(invitation: &Invitation) -> String {
     let body = invitation.encode_to_vec();
     format!("{PREFIX}{}", BASE64.encode([checksum(&body), body].concat()))
 }
 
 /// Returns the hash of the issuing key in the line of a first node.
-pub(super) fn founding_issuer_hash(invitation: &Invitation) -> Option<Vec<u8>> {
+pub(crate) fn founding_issuer_hash(invitation: &Invitation) -> Option<Vec<u8>> {
     let certificate = invitation.founding.as_ref()?.issuer.as_ref()?.chain.first()?;
     CertificateDetails::from_der(certificate).map(|issuer| issuer.key_hash())
 }

@@ -1,0 +1,47 @@
+//! The parts of a running node.
+
+use std::sync::Arc;
+
+use bailiwick_net::Mesh;
+
+use crate::catalog::ItemCatalog;
+use crate::cluster::{ControlClient, PeerStatuses, RaftGroups};
+use crate::control::ControlState;
+use crate::event_buffer::EventBuffer;
+use crate::index_sync::IndexSync;
+use crate::learning::FederatedLearning;
+use crate::machine::LocalMachine;
+use crate::proofs::RefusalCounters;
+use crate::service::{RevisionTracker, ServiceContext, UserAccess};
+
+/// The parts of a running node that services and background tasks share.
+pub struct NodeComponents {
+    /// The context of all services.
+    pub context: Arc<ServiceContext>,
+    /// The links to other nodes.
+    pub mesh: Arc<Mesh>,
+    /// The last greeting of each peer.
+    pub peer_statuses: Arc<PeerStatuses>,
+    /// The Raft groups that run here.
+    pub groups: RaftGroups,
+    /// Packs, nodes, domains and models.
+    pub control: Arc<ControlState>,
+    /// Signs and proposes changes of `control`.
+    pub control_client: Arc<ControlClient>,
+    /// The counts of what this node has refused its peers.
+    pub refusals: Arc<RefusalCounters>,
+    /// The items in memory.
+    pub catalog: Arc<ItemCatalog>,
+    /// The users of this domain.
+    pub users: Arc<UserAccess>,
+    /// Revisions of this node's groups.
+    pub revisions: Arc<RevisionTracker>,
+    /// Events whose group lacks a quorum.
+    pub event_buffer: Arc<EventBuffer>,
+    /// Training, and the models that it makes.
+    pub learning: Arc<FederatedLearning>,
+    /// Index files, built here or fetched.
+    pub index_sync: Arc<IndexSync>,
+    /// Keys, certificates and disk.
+    pub machine: Arc<LocalMachine>,
+}
