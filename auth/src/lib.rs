@@ -200,6 +200,4 @@ impl From<TokenRefusal> for Failure {
 }
 
 #[cfg(test)]
-mod issuer_tests;
-#[cfg(test)]
 mod tests;

@@ -6,6 +6,8 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
+mod issuer;
+
 use super::*;
 
 pub(super) const NOW: UnixMillis = UnixMillis(1_795_000_000_000);

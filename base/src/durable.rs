@@ -8,7 +8,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-/// The extension of a file that is being written. A crash can leave such a file behind.
+/// The extension that is added to the name of a file while it is written. A crash can leave such a file behind.
 pub const PARTIAL_EXTENSION: &str = "part";
 
 /// The users of the machine who may read a file.
@@ -46,7 +46,7 @@ pub fn replace_file_with<T>(
     access: FileAccess,
     write: impl FnOnce(&mut File) -> io::Result<T>,
 ) -> io::Result<T> {
-    let partial = path.with_extension(PARTIAL_EXTENSION);
+    let partial = path.with_added_extension(PARTIAL_EXTENSION);
     // A file that a crash left may have a wider mode. If it stays, its creation below fails.
     let _ = fs::remove_file(&partial);
     write_synced(&partial, access, write)
@@ -174,7 +174,8 @@ mod tests {
     fn a_secret_does_not_inherit_the_mode_of_a_file_that_a_crash_left() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.key");
-        create_file(&path.with_extension(PARTIAL_EXTENSION), FileAccess::Public, b"half").unwrap();
+        create_file(&path.with_added_extension(PARTIAL_EXTENSION), FileAccess::Public, b"half")
+            .unwrap();
         replace_file(&path, FileAccess::Private, b"hush").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"hush");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);

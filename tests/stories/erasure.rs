@@ -116,7 +116,7 @@ async fn an_erased_person_is_gone_and_comes_back_as_somebody_new() {
     let new = json!([{"id": "new-2", "kind": "like", "item": item_id("opera", 2)}]);
     let new = send(&max, new).await;
     assert_eq!((new.accepted, new.past, new.stored.as_str()), (1, 0, "linked@eu"));
-    let request = v1::RecommendRequest { revision: new.revision, ..recommend_request(70) };
+    let request = v1::RecommendRequest { revision: new.revision, ..recommend_request(1000) };
     let list = max.recommend("eu", &request).await;
     let from: Vec<_> =
         list.items.iter().flat_map(|i| &i.why).filter_map(|w| w.from.clone()).collect();

@@ -152,7 +152,7 @@ async fn an_acknowledged_event_is_in_the_next_answer() {
         let liked = item_id(genre, 4);
         let answer = eva.send_event(&event, "like", &liked).await;
         assert_eq!((answer.accepted, answer.duplicates), (1, 0));
-        let request = v1::RecommendRequest { revision: answer.revision, ..recommend_request(70) };
+        let request = v1::RecommendRequest { revision: answer.revision, ..recommend_request(1000) };
         let list = eva.recommend("eu", &request).await;
         let shown = item_ids(&list);
         assert!(!shown.contains(&liked.as_str()), "{liked} was liked, so it is seen: {shown:?}");
@@ -208,12 +208,12 @@ async fn a_change_of_the_catalogue_is_in_the_next_answer() {
     let operator = cluster.operator_client("eu");
     let put = operator.put_items(&[fresh]).await.unwrap();
     assert_eq!((put.upserted, put.errors), (1, vec![]));
-    let request = v1::RecommendRequest { revision: put.revision, ..recommend_request(70) };
+    let request = v1::RecommendRequest { revision: put.revision, ..recommend_request(1000) };
     let list = ida.recommend("eu", &request).await;
     assert!(item_ids(&list).contains(&"opera-new"), "{:?}", item_ids(&list));
     let raw = operator.send(Method::DELETE, "/v1/items/opera-new", Bytes::new()).await.unwrap();
     let gone: v1::DeleteItemResponse = bailiwick_client::parse_response(&raw).unwrap();
-    let request = v1::RecommendRequest { revision: Some(gone.revision), ..recommend_request(70) };
+    let request = v1::RecommendRequest { revision: Some(gone.revision), ..recommend_request(1000) };
     assert!(!item_ids(&ida.recommend("eu", &request).await).contains(&"opera-new"));
     let raw = operator.send(Method::DELETE, "/v1/items/opera-new", Bytes::new()).await.unwrap();
     assert_eq!(raw.status.as_u16(), 404);

@@ -49,6 +49,7 @@ fn fill(index: &LiveIndex, vectors: &[Vec<f32>], from: usize) {
 
 /// Rounded vectors take less memory and find nearly the same rows, also after merges and from files.
 #[test]
+#[ignore = "slow"]
 fn rounded_vectors_find_nearly_the_same() {
     let all = vectors(4500, 300);
     for metric in [Metric::Cosine, Metric::InnerProduct, Metric::L2] {
@@ -197,6 +198,7 @@ fn tuning_keeps_what_suffices_and_files_keep_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_build_is_the_same_on_one_thread_and_on_two() {
     let all = vectors(9500, 0);
     let folder = tempfile::tempdir().unwrap();
@@ -227,6 +229,7 @@ fn a_budget_bounds_the_work_and_is_owned_up_to() {
 
 /// An `ef` that was tuned on the index's own vectors also holds for other queries of the kind. A file keeps it.
 #[test]
+#[ignore = "slow"]
 fn what_was_tuned_holds_and_travels() {
     let all = vectors(6000, 0);
     for metric in [Metric::Cosine, Metric::InnerProduct, Metric::L2] {

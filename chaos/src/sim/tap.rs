@@ -43,7 +43,7 @@ impl LeakDetector {
 
     /// Looks for `key` from now on. It stands for a user whose home is the domain `home`.
     pub fn watch_key(&self, key: &[u8], home: &str) {
-        let hex = HEXLOWER.encode(&key);
+        let hex = HEXLOWER.encode(key);
         self.seen.lock().keys.insert(key.to_vec(), (hex, home.to_owned()));
     }
 

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::BenchError;
 
-/// The router for a bench that has a key or tokens, and names no router.
+/// The router for a bench that has a key or tokens, but neither `--router` nor a development cluster.
 const DEFAULT_ROUTER: &str = "http://127.0.0.1:8080";
 
 /// The requests that a bench sends.
@@ -40,8 +40,8 @@ pub enum Protocol {
 #[derive(Debug, Clone, Args)]
 #[command(
     mut_arg("router", |arg| arg.visible_alias("target")),
-    mut_arg("token", |arg| arg.help("With --tokens: a token with the scopes cluster:admin and items:write")),
-    mut_arg("token_file", |arg| arg.visible_alias("admin-token")),
+    mut_arg("token", |arg| arg.requires("tokens").help("With --tokens: a token with the scopes cluster:admin and items:write")),
+    mut_arg("token_file", |arg| arg.requires("tokens").visible_alias("admin-token")),
 )]
 pub struct BenchArgs {
     /// Kind of requests to send.
@@ -103,7 +103,7 @@ impl BenchArgs {
     /// Creates a client without a token. Refuses a router on another machine, unless `--yes-remote` allows it.
     pub(super) fn connect(&self) -> Result<ApiClient, BenchError> {
         let mut cluster = self.cluster.clone();
-        if self.key.is_some() || self.tokens.is_some() {
+        if (self.key.is_some() || self.tokens.is_some()) && cluster.find_dev_router().is_none() {
             cluster.router.get_or_insert_with(|| DEFAULT_ROUTER.to_owned());
         }
         if let Some(target) =

@@ -34,11 +34,11 @@ impl BenchClient {
         };
         let mut endpoint = Endpoint::from_shared(target.clone()).map_err(bad)?;
         if client.has_tls() {
-            let tls = match client.ca_pem() {
-                Some(pem) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem)),
-                None => ClientTlsConfig::new().with_native_roots(),
-            };
-            endpoint = endpoint.tls_config(tls).map_err(bad)?;
+            let tls =
+                ClientTlsConfig::new().ca_certificates(client.ca_pem().map(Certificate::from_pem));
+            // tonic refuses the system's CAs if the system has none.
+            let with_system = endpoint.clone().tls_config(tls.clone().with_native_roots());
+            endpoint = with_system.or_else(|_| endpoint.tls_config(tls)).map_err(bad)?;
         }
         Ok(Self::Grpc(endpoint.tcp_nodelay(true).connect().await.map_err(bad)?))
     }

@@ -163,6 +163,7 @@ async fn a_cluster_is_not_measured_without_a_key() {
 fn arguments_have_bounds() {
     for bad in [
         "--key k --tokens t",
+        "--admin-token t",
         "--key k --rate 0",
         "--key k --rate 1000000",
         "--key k --duration 0",

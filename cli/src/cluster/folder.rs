@@ -7,9 +7,9 @@
 //! <dir>/<domain>/operator/       a certificate of the role `operator`, if the root key is kept elsewhere
 //! ```
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use bailiwick_base::secret::{self, FileError};
+use bailiwick_base::secret;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;

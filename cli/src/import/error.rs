@@ -69,7 +69,9 @@ fn advise_on(error: &ClientError) -> &'static str {
     match (error, error.kind()) {
         (ClientError::NoCluster { .. }, _) => "; --dry-run needs no cluster",
         (ClientError::Unreachable { problem, .. }, _) if problem.contains("certificate") => "",
-        (ClientError::Unreachable { .. }, _) => "; check that the cluster runs at this address",
+        (ClientError::Unreachable { .. } | ClientError::Timeout { .. }, _) => {
+            "; check that the cluster runs at this address"
+        }
         (ClientError::Redirect { .. }, _) => "; give that address as --router",
         (_, ErrorKind::Unauthenticated) => "; get a new token",
         (_, ErrorKind::Refused) => {

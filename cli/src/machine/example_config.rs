@@ -119,8 +119,8 @@ impl ExampleArgs {
 mod tests {
     use bailiwick_node::config::NodeConfig;
 
-    use super::super::settings::parse_node_config;
     use super::*;
+    use crate::setup::settings::parse_node_config;
 
     fn uncomment(text: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let lines = text

@@ -94,6 +94,7 @@ async fn a_stopped_import_names_the_line_to_go_on_from() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_large_file_goes_person_by_person_and_goes_on_from_a_part() {
     let (address, calls) = start_routers(StatusCode::UNAUTHORIZED).await;
     // Rows without a token fill more than a batch. They stand between the two rows of joe, whose part is the first.

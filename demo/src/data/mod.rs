@@ -76,6 +76,4 @@ pub fn load(source: &DatasetSource, path: Option<&Path>) -> Result<Dataset, Data
 }
 
 #[cfg(test)]
-mod published_tests;
-#[cfg(test)]
 mod tests;

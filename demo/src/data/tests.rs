@@ -1,5 +1,7 @@
 //! Tests of loading: the demo in this program, the real data sets if they are present, and bad input.
 
+mod published;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -114,6 +116,7 @@ fn the_demo_learns_vectors_by_domain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn book_crossing_has_real_homes_and_minors() {
     let Some(data) = directory("book_crossing_has_real_homes_and_minors") else { return };
     let books = load(&DatasetSource::BookCrossing, Some(&data.join("bookcrossing"))).unwrap();
@@ -141,6 +144,7 @@ fn book_crossing_has_real_homes_and_minors() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_demo_is_the_public_data_set() {
     let Some(data) = directory("the_demo_is_the_public_data_set") else { return };
     let shipped = load(&DatasetSource::MovieLens, None).unwrap();

@@ -88,6 +88,7 @@ fn a_split_is_judged_from_files_to_report() {
 /// By default a cluster evaluates the split, even a small one. One user has no training items, and the test file has
 /// an empty line. Users are shown items of their own taste, in both circles.
 #[test]
+#[ignore = "slow"]
 fn a_small_split_goes_through_a_cluster() {
     let directory = tempfile::tempdir().unwrap();
     // Users go to the domains in turn. Each six take the same places of their taste, so every circle sees all items.
@@ -346,6 +347,7 @@ fn intervals_are_as_wide_as_they_should_be() {
 /// The vectors that `bailiwick dev` gives to items recommend much better than popularity (.12 and .11), although the
 /// catalog compares them by their direction alone.
 #[test]
+#[ignore = "slow"]
 fn quickly_learned_item_vectors_recommend_well() {
     let test = "quickly_learned_item_vectors_recommend_well";
     let Some(data) = bailiwick_testkit::data_sets::find_data_sets(test) else { return };

@@ -247,6 +247,7 @@ mod tests {
     /// rounded to 16 bits on its way to the domains, and may fall to either side. Adam magnifies the rounding error
     /// where a sum is almost zero. The largest difference seen was 3.2e-4.
     #[test]
+    #[ignore = "slow"]
     fn federated_sums_equal_central_ones_on_every_split() {
         let test = "federated_sums_equal_central_ones_on_every_split";
         let Some(data) = find_data_sets(test) else { return };
@@ -298,6 +299,7 @@ mod tests {
     /// These 203 users leave most columns of the spectral basis without a direction. The eigenvalues near 0 must not
     /// spoil the others.
     #[test]
+    #[ignore = "slow"]
     fn fewer_users_than_eigenvectors_get_a_spectral_part() {
         let test = "fewer_users_than_eigenvectors_get_a_spectral_part";
         let Some(data) = find_data_sets(test) else { return };

@@ -226,7 +226,9 @@ impl EventBuffer {
         let Some((id, extension)) = BatchId::parse_file_name(name) else { return Ok(()) };
         let path = self.dir.join(name);
         match extension {
-            PARTIAL_EXTENSION => fs::remove_file(&path).map_err(BufferError::io("remove", &path)),
+            _ if extension.ends_with(PARTIAL_EXTENSION) => {
+                fs::remove_file(&path).map_err(BufferError::io("remove", &path))
+            }
             BATCH_EXTENSION => {
                 let bytes = fs::read(&path).map_err(BufferError::io("read", &path))?;
                 self.batch_index.lock().insert_recovered(id, byte_len(&bytes));

@@ -160,7 +160,10 @@ async fn a_crash_leaves_whole_batches_or_none() {
     fs::write(&files[2], &bytes).unwrap();
     fs::write(&files[3], b"").unwrap();
     // The process was killed before the rename, so this batch was never acknowledged.
-    fs::write(files[0].with_file_name(format!("{:020}-{:020}.part", 7, 7)), b"half").unwrap();
+    for ending in ["part", "events.part"] {
+        fs::write(files[0].with_file_name(format!("{:020}-{:020}.{ending}", 7, 7)), b"half")
+            .unwrap();
+    }
     fs::write(files[0].with_file_name("notes.txt"), b"not ours").unwrap();
     let story = story.restarted();
     assert_eq!(story.buffer.usage().batches, 1);

@@ -136,6 +136,3 @@ impl ServiceContext {
         })
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -15,7 +15,6 @@ use http::{HeaderMap, StatusCode};
 use super::guard::SESSION_COOKIE;
 use super::sessions::{SESSION_LIFETIME, SessionTokens, StaffSession, generate_secret};
 use super::{Console, ConsoleError, SharedConsole};
-use crate::config::console::CALLBACK_PATH;
 
 /// The cookie with the secret of an unfinished login, and the page that the person wants.
 const LOGIN_COOKIE: &str = "login";

@@ -3,6 +3,7 @@ use bailiwick_pages::console::StaffLogin;
 
 use super::sessions::*;
 use super::*;
+use crate::config::console::RawConsole;
 
 const SETTINGS: &str = "url = 'https://Law.example:443/'\npublic_page = true\n";
 

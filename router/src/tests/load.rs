@@ -1,4 +1,8 @@
 //! A router under load. The clock stands still once the rig has started.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the clock stops only after real sockets are connected"
+)]
 
 use std::time::Duration;
 

@@ -11,6 +11,4 @@ pub use names::{CircleParseError, LearningCircle, LearningCircles};
 pub use noise::{PlannedNoise, WIDE_COST_MAX, describe_disclosure};
 
 #[cfg(test)]
-mod decoder_tests;
-#[cfg(test)]
 mod tests;

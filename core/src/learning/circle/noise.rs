@@ -4,7 +4,7 @@ use super::CircleTerms;
 use crate::learning::{PrivacyBudget, PrivacyCost};
 
 /// The most that a year's runs may cost if one of them leaves the reach: epsilon 10.02 at delta 1e-6. The decoder in
-/// `decoder_tests.rs` finds nothing at this cost.
+/// `tests/decoder.rs` finds nothing at this cost.
 pub const WIDE_COST_MAX: PrivacyCost = PrivacyCost(1.36);
 
 /// The noise of a run that is about to start.

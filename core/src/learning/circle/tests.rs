@@ -1,5 +1,7 @@
 //! Tests of the circles that packs allow.
 
+mod decoder;
+
 use super::*;
 use crate::learning::{PrivacyBudget, PrivacyCost};
 use crate::policy::{PackFile, PackSet};

@@ -2,8 +2,6 @@
 
 pub(crate) mod adam;
 pub(crate) mod contrastive;
-#[cfg(test)]
-mod contrastive_tests;
 pub(crate) mod holdout;
 pub(crate) mod options;
 pub(crate) mod round;
@@ -11,9 +9,7 @@ pub(crate) mod schedule;
 pub(crate) mod spectral;
 pub(crate) mod state;
 #[cfg(test)]
-mod state_tests;
-#[cfg(test)]
-mod tasks_tests;
+mod tests;
 pub(crate) mod weight_search;
 mod weight_trial;
 

@@ -4,9 +4,9 @@ pub(crate) mod balance;
 pub(crate) mod interactions;
 pub(crate) mod population;
 pub(crate) mod privacy;
-#[cfg(test)]
-mod privacy_tests;
 pub(crate) mod quantized;
+#[cfg(test)]
+mod tests;
 
 use super::{FixedPointMatrix, LearningError};
 

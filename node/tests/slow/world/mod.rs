@@ -1,10 +1,4 @@
 //! A test cluster: four nodes of three domains on an in-memory network, with keys, packs and a tap on the messages.
-#![allow(
-    missing_docs,
-    unreachable_pub,
-    dead_code,
-    reason = "support of tests, of which none uses all"
-)]
 
 pub mod learning;
 
@@ -42,11 +36,11 @@ const NODES: [(&str, &str); 4] =
     [("eu-west-1", "eu"), ("eu-west-2", "eu"), ("in-south-1", "in"), ("us-east-1", "us")];
 pub const HOMES: [(&str, &str); 3] = [("eu", "EU-DE"), ("in", "IN"), ("us", "US-CA")];
 const PACKS: [(&str, &str); 5] = [
-    ("EU", include_str!("../../../deploy/policies/EU.toml")),
-    ("EU-DE", include_str!("../../../deploy/policies/EU-DE.toml")),
-    ("US", include_str!("../../../deploy/policies/US.toml")),
-    ("US-CA.2026", include_str!("../../../deploy/policies/US-CA.2026.toml")),
-    ("IN.2011", include_str!("../../../deploy/policies/IN.2011.toml")),
+    ("EU", include_str!("../../../../deploy/policies/EU.toml")),
+    ("EU-DE", include_str!("../../../../deploy/policies/EU-DE.toml")),
+    ("US", include_str!("../../../../deploy/policies/US.toml")),
+    ("US-CA.2026", include_str!("../../../../deploy/policies/US-CA.2026.toml")),
+    ("IN.2011", include_str!("../../../../deploy/policies/IN.2011.toml")),
 ];
 const ISSUER: &str = "test";
 const AUDIENCE: &str = "bailiwick";

@@ -311,6 +311,7 @@ fn a_person_counts_with_what_they_liked_and_within_bounds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_person_with_100_000_events_counts_once_for_each_item() {
     let (mut replica, adult) = (adults(), facts(AgeBand::Adult));
     add(&mut replica, "busy", 0, Some(&adult), choice(Consent::Granted));

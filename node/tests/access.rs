@@ -1,3 +1,6 @@
+//! A node checks the token of each call itself, whatever a router has found.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -5,12 +8,23 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_auth::{
+    NewToken, TokenMinter, TokenScope, TokenSettings, TokenVerifier, check_access,
+};
 use bailiwick_base::TaskSupervisor;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::Issuer;
+use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, TrustBundle};
+use bailiwick_node::config::{NodeConfig, RankingConfig};
+use bailiwick_node::crypto::{SecretKey, keys};
+use bailiwick_node::environment::{Environment, system_clock};
+use bailiwick_node::learning::LearningSettings;
+use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
+use bailiwick_proto::edge;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::routes::ACCESS_RULES;
 use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
@@ -18,13 +32,6 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
-
-use super::*;
-use crate::config::{NodeConfig, RankingConfig};
-use crate::crypto::{SecretKey, keys};
-use crate::environment::{Environment, system_clock};
-use crate::learning::LearningSettings;
-use crate::start::{AdvertisedAddresses, NodeCore, NodeParts};
 
 fn token_settings(root: &Path) -> (TokenMinter, TokenSettings) {
     let (issuer, jwks): (Issuer, _) = ("test".parse().unwrap(), root.join("jwks.json"));

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bailiwick_proto::v1;
 
-use super::*;
+use crate::data::*;
 
 fn folder(files: &[(&str, &[u8])]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();

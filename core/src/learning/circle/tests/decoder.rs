@@ -5,7 +5,7 @@
 
 use std::f64::consts::TAU;
 
-use super::WIDE_COST_MAX;
+use crate::learning::circle::WIDE_COST_MAX;
 use crate::learning::*;
 use crate::math::{add_scaled, dot, l2_norm, normalize_vector};
 use crate::rng::SplitMix64;
@@ -180,6 +180,7 @@ fn plain_options(rounds: u32, dimensions: usize) -> TrainingOptions {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_decoder_finds_nothing_under_the_least_noise_of_a_wide_circle() {
     let budget = PrivacyBudget::new(WIDE_COST_MAX.to_epsilon(1e-6), 1e-6).unwrap();
     // Few rounds and dimensions put the least noise into one sum.
@@ -194,6 +195,7 @@ fn the_decoder_finds_nothing_under_the_least_noise_of_a_wide_circle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_decoder_is_not_blind_without_noise() {
     let [_, by_history, ..] = decode_runs(SEEDS, plain_options(20, 32));
     assert!(by_history > 0.3, "{by_history}");

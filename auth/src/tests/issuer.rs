@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
-use super::tests::{NOW, minter, with};
-use super::*;
+use super::{NOW, minter, with};
+use crate::*;
 
 fn read_settings(text: &str) -> Result<TokenSettings, Vec<SettingProblem>> {
     TokenSettings::try_from(&toml::from_str::<RawTokens>(text).unwrap())

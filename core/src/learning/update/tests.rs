@@ -1,0 +1,3 @@
+//! Tests of this folder that span several of its files.
+
+mod privacy;
