@@ -216,7 +216,7 @@ fn parse_address(address: &str) -> Result<Url, ClientError> {
 }
 
 fn build_http_client(address: &Url, ca_pem: Option<&[u8]>) -> reqwest::Result<reqwest::Client> {
-    // A redirect would carry the request to a router that nobody chose.
+    // A redirect would carry the request to a router that the caller did not choose.
     let mut builder = reqwest::Client::builder()
         .redirect(redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)

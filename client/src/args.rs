@@ -67,7 +67,7 @@ impl RouterArgs {
     }
 
     /// Creates a client with the one token of the flags. Without one, it acts as staff of the development cluster:
-    /// as `person`, or else as somebody who works at the router.
+    /// as `person`, or else as a person who works at the router.
     ///
     /// # Errors
     /// As [`RouterArgs::connect_without_token`], or the reason why there is no token.

@@ -15,7 +15,7 @@ pub enum ClientError {
     Usage(&'static str),
     /// No router is named, and the folder has no development cluster.
     #[error(
-        "no development cluster is in {}: run this in the folder of `bailiwick dev`, name its state with --dir, or \
+        "there is no cluster in {}: run this in the folder where `bailiwick dev` runs, name its state with --dir, or \
          give --router and --token-file",
         dir.display()
     )]

@@ -38,7 +38,7 @@ async fn learn_bench_and_policy_reach_a_router_with_tls() {
     let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
     catalog::load(&cluster).await;
     for number in 0..22 {
-        let like = |at| json!({"id": format!("{at}"), "kind": "like", "item": item_id("drama", (number + at) % 10)});
+        let like = |at: usize| json!({"id": format!("{at}"), "kind": "like", "item": item_id("drama", (number + at) % 10)});
         let user = TestUser::new(&cluster, &format!("user-{number}"), "US-CA");
         assert_eq!(user.send_events("us", &(0..4).map(like).collect()).await.unwrap().status, 200);
     }
