@@ -2,36 +2,37 @@
 
 use std::time::Duration;
 
+use bailiwick_client::ApiClient;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::item_id;
-use bailiwick_tests::person::TestUser;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 /// The pause between two events. They are too few to change the load.
 const PAUSE: Duration = Duration::from_millis(500);
 
-pub(super) struct EventWriter<'a> {
-    user: TestUser<'a>,
+pub(super) struct EventWriter {
+    /// It keeps its connection. The load generator has the same address, and can take all that a router allows it.
+    client: ApiClient,
     sent: usize,
     acknowledged: Vec<String>,
     errors: Vec<String>,
 }
 
-impl<'a> EventWriter<'a> {
-    pub(super) fn new(user: TestUser<'a>) -> Self {
-        Self { user, sent: 0, acknowledged: Vec::new(), errors: Vec::new() }
+impl EventWriter {
+    pub(super) fn new(client: ApiClient) -> Self {
+        Self { client, sent: 0, acknowledged: Vec::new(), errors: Vec::new() }
     }
 
     pub(super) async fn write_for(&mut self, duration: Duration) {
-        let (client, end) = (self.user.client_at("eu"), Instant::now() + duration);
+        let end = Instant::now() + duration;
         while Instant::now() < end {
             self.sent += 1;
             let id = format!("overload-{}", self.sent);
             let events =
                 json!({"events": [{"id": id, "kind": "view", "item": item_id("drama", 0)}]});
-            match client.post::<_, v1::RecordEventsResponse>("/v1/events", &events).await {
+            match self.client.post::<_, v1::RecordEventsResponse>("/v1/events", &events).await {
                 Ok(_) => self.acknowledged.push(id),
                 Err(error) if error.kind() == ErrorKind::Overloaded => {}
                 Err(error) => self.errors.push(error.to_string()),
@@ -51,7 +52,7 @@ impl<'a> EventWriter<'a> {
             violations
                 .push(format!("{} events failed, the first with: {first}", self.errors.len()));
         }
-        match self.user.export().await {
+        match self.client.get::<v1::ExportResponse>("/v1/me/export").await {
             Ok(export) => {
                 let is_lost = |id: &&String| export.events.iter().all(|event| event.id != **id);
                 let lost = self.acknowledged.iter().filter(is_lost);

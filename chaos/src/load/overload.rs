@@ -46,13 +46,15 @@ pub async fn run(args: &OverloadArgs) -> Result<ScenarioReport, ChaosError> {
     report.notes.push(raise_priority());
     let mut overload = OverloadRuns {
         client: cluster.user().client_at("eu"),
-        writer: EventWriter::new(cluster.writer()),
+        writer: EventWriter::new(cluster.writer().client_at("eu")),
         load_time: Duration::from_secs(args.seconds),
         figures: Default::default(),
         asked: 0,
         violations: Vec::new(),
     };
     for number in 1..=RUNS {
+        // No run inherits the idle connections of the one before.
+        overload.client = cluster.user().client_at("eu");
         let before = cluster.sum_resident_bytes();
         let mut notes = overload.run_all_loads().await?;
         let after = cluster.sum_resident_bytes();
@@ -80,9 +82,9 @@ pub async fn run(args: &OverloadArgs) -> Result<ScenarioReport, ChaosError> {
     Ok(report)
 }
 
-struct OverloadRuns<'a> {
+struct OverloadRuns {
     client: ApiClient,
-    writer: EventWriter<'a>,
+    writer: EventWriter,
     load_time: Duration,
     /// The figures of each run, for each of the [`LOAD_FACTORS`].
     figures: [Vec<LoadFigures>; LOAD_FACTORS.len()],
@@ -90,7 +92,7 @@ struct OverloadRuns<'a> {
     violations: Vec<String>,
 }
 
-impl OverloadRuns<'_> {
+impl OverloadRuns {
     /// Makes one run, and returns its notes.
     async fn run_all_loads(&mut self) -> Result<Vec<String>, ChaosError> {
         run_closed_loop(&self.client, CLIENT_COUNT, WARMUP_TIME).await;
