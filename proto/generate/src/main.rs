@@ -17,7 +17,9 @@ const INTERNAL: [&str; 5] = [
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::env::set_current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))?;
-    let out = Path::new("src/generated");
+    let scratch = std::env::current_exe()?.with_file_name("generated-proto");
+    std::fs::create_dir_all(&scratch)?;
+    let out = scratch.as_path();
     let public = protox::compile(PUBLIC, ["proto"])?;
     std::fs::write(out.join("public.bin"), public.encode_to_vec())?;
     // The internal files come first, because this step also writes an empty module for the public file.
@@ -58,7 +60,19 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     builder.compile_fds(public)?;
-    Ok(())
+    Ok(copy_changed_files(out, Path::new("src/generated"))?)
+}
+
+/// Leaves equal files alone. A newer time would make cargo build most of the workspace again.
+fn copy_changed_files(from: &Path, to: &Path) -> std::io::Result<()> {
+    for file in std::fs::read_dir(from)? {
+        let file = file?;
+        let (content, target) = (std::fs::read(file.path())?, to.join(file.file_name()));
+        if std::fs::read(&target).ok().as_ref() != Some(&content) {
+            std::fs::write(target, content)?;
+        }
+    }
+    std::fs::remove_dir_all(from)
 }
 
 fn is_only_in_requests(message: &str) -> bool {
