@@ -193,6 +193,14 @@ text_id!(
 );
 display!(Jurisdiction, DomainId, RegionId, NodeName, ClusterName, ItemId, Issuer);
 
+impl ItemId {
+    /// Returns a number that is the same on every node. It orders items where nothing else does.
+    #[must_use]
+    pub fn stable_hash(&self) -> u64 {
+        crate::rng::hash_text(self.as_str())
+    }
+}
+
 impl Jurisdiction {
     /// Returns the id itself and its ever shorter prefixes, cut at `-`: `EU-DE`, then `EU`.
     pub fn prefixes(&self) -> impl Iterator<Item = &str> {

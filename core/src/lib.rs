@@ -7,7 +7,7 @@ pub mod error_kind;
 pub mod ids;
 pub mod learning;
 pub mod limits;
-mod math;
+pub mod math;
 pub mod pinned;
 mod place_code;
 pub mod placement;

@@ -4,8 +4,10 @@
 /// The number of partial sums. They are independent, so the compiler can add to all of them at once.
 const LANES: usize = 16;
 
+/// Returns the inner product.
+#[must_use]
 #[inline(always)]
-pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
+pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut sums = [0.0_f32; LANES];
     let (whole_a, whole_b) = (a.as_chunks::<LANES>().0, b.as_chunks::<LANES>().0);
     for (a, b) in whole_a.iter().zip(whole_b) {
@@ -23,13 +25,13 @@ pub(crate) fn l2_norm(a: &[f32]) -> f32 {
 
 /// Adds `factor` times `row` to `out`.
 #[inline(always)]
-pub(crate) fn add_scaled(out: &mut [f32], row: &[f32], factor: f32) {
+pub fn add_scaled(out: &mut [f32], row: &[f32], factor: f32) {
     out.iter_mut().zip(row).for_each(|(o, &v)| *o += factor * v);
 }
 
-/// Scales a vector to length 1. Returns its old length, but at least [`NORM_MIN`].
+/// Scales a vector to length 1. Returns its old length, but at least 1e-12.
 #[inline(always)]
-pub(crate) fn normalize_vector(a: &mut [f32]) -> f32 {
+pub fn normalize_vector(a: &mut [f32]) -> f32 {
     let length = l2_norm(a).max(NORM_MIN);
     let factor = 1.0 / length;
     a.iter_mut().for_each(|v| *v *= factor);

@@ -2,10 +2,12 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use bailiwick_core::learning::{
-    CatalogScorer, CoOccurrenceScores, EmbeddingModel, HomeNeighbors, InteractionMatrix,
-    ItemNeighbors, Matrix, NeighborOptions, ScoreWeights, SimilarityScorer, SpectralScale,
-    UserItems, UsersByItem,
+    CatalogScorer, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemNeighbors, Matrix,
+    NeighborOptions, NeighborScores, ScoreWeights, SimilarityScorer, SpectralScale, TextIndex,
+    UserItems, build_neighbors,
 };
+use bailiwick_core::policy::SupportFloor;
+use bailiwick_core::ranking::ItemMetadata;
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 
@@ -17,10 +19,19 @@ fn model(seed: u64) -> EmbeddingModel {
 }
 
 fn lists(users: &[Vec<u32>]) -> ItemNeighbors {
-    let mut taken = InteractionMatrix::new(ITEMS);
+    let mut taken =
+        InteractionMatrix::new(ITEMS).with_support_floor(SupportFloor { item_min: 1, pair_min: 1 });
     users.iter().for_each(|user| taken.push(user, 100).unwrap());
-    UsersByItem::from_interactions(&taken)
-        .build_neighbors(&NeighborOptions { shrink: 1.0, ..NeighborOptions::default() })
+    let [lists] = build_neighbors(&taken, [NeighborOptions { shrink: 1.0, ..Default::default() }]);
+    lists
+}
+
+fn texts() -> TextIndex {
+    let describe = |item: usize| ItemMetadata {
+        creator: Some(format!("creator {}", item % 7)),
+        ..ItemMetadata::new(item.to_string().parse().unwrap())
+    };
+    TextIndex::default().with_items(Vec::from_iter((0..ITEMS).map(describe)).iter().map(Some))
 }
 
 fn people() -> impl Strategy<Value = Vec<Vec<u32>>> {
@@ -38,8 +49,8 @@ proptest! {
         users in people(), taken in taken(), hidden in btree_set(0..ITEMS as u32, 0..10),
     ) {
         let neighbors = lists(&users);
-        let co_occurrence = CoOccurrenceScores::from_history(
-            &neighbors, taken.iter().copied(), |item| !hidden.contains(&item),
+        let co_occurrence = NeighborScores::from_history(
+            &neighbors, taken.iter().copied(), 1, |item| !hidden.contains(&item),
         );
         let share = |item: u32, (by, weight): (u32, f32)| {
             let found = neighbors.neighbors_of(by).iter().find(|(other, _)| *other == item);
@@ -48,7 +59,7 @@ proptest! {
         let sum = |item: u32| taken.iter().map(|by| share(item, *by)).sum::<f32>();
         let shown = |item: &u32| !hidden.contains(item) && sum(*item) > 0.0;
         let greatest = (0..ITEMS as u32).filter(shown).map(sum).fold(0.0, f32::max);
-        for item in 0..ITEMS as u32 {
+        for item in (0..ITEMS as u32).filter(|item| !hidden.contains(item)) {
             let expected = if shown(&item) { sum(item) / greatest } else { 0.0 };
             prop_assert!((co_occurrence.score(item) - expected).abs() < 1e-4);
             prop_assert_eq!(
@@ -62,9 +73,9 @@ proptest! {
                 prop_assert!(taken.iter().all(|t| share(item, *t) <= most + 1e-6));
             }
         }
-        let best = co_occurrence.top_items(5);
+        let best = co_occurrence.top_items(5, |_| true);
         prop_assert!(best.is_sorted_by(|a, b| a.1 >= b.1) && best.len() <= 5);
-        let all = co_occurrence.top_items(ITEMS);
+        let all = co_occurrence.top_items(ITEMS, |_| true);
         prop_assert_eq!(&all[..best.len()], &best[..]);
         prop_assert_eq!(all.len(), co_occurrence.scores().count());
     }
@@ -76,16 +87,17 @@ proptest! {
         let (model, neighbors) = (model(seed), lists(&users));
         let taken: Vec<u32> = taken.into_iter().collect();
         let weights = ScoreWeights::from_array([0.7, 0.5, 0.4, 0.3, 0.2]);
-        let (filter, texts) = (lists(&users[..users.len() / 2]), lists(&users[users.len() / 3..]));
-        let home = HomeNeighbors { together: neighbors, filter, texts: texts.into() };
-        let user = UserItems { taken: &taken, seen: &taken, neighbors: Some(&home) };
+        let (filter, texts) = (lists(&users[..users.len() / 2]), texts());
+        let home = HomeNeighbors { together: neighbors, filter };
+        let user = UserItems { taken: &taken, seen: &taken, neighbors: Some((&home, &texts)) };
         let stranger = UserItems { taken: &[], ..user };
         let scores = CatalogScorer::new(&model, weights).score_users(&[stranger, user]).remove(1);
         let weighted = || taken.iter().map(|&item| (item, 1.0));
         let similarity = SimilarityScorer::from_history(&model, weighted());
-        let [together, filter, texts] = [&home.together, &home.filter, &*home.texts].map(|lists| {
-            CoOccurrenceScores::from_history(lists, weighted(), |item| !taken.contains(&item))
-        });
+        let shown = |item| !taken.contains(&item);
+        let [together, filter] = [&home.together, &home.filter]
+            .map(|lists| NeighborScores::from_history(lists, weighted(), 1, shown));
+        let texts = texts.score_history(weighted().rev(), ITEMS, shown);
         for (item, score) in (0..).zip(scores) {
             let near = similarity.as_ref().map_or(0.0, |similarity| similarity.score(item));
             prop_assert!((0.0..=1.0).contains(&near));
@@ -146,15 +158,16 @@ fn nothing_is_said_where_nothing_is_known() {
             "{taken:?}"
         );
         let co_occurrence =
-            CoOccurrenceScores::from_history(&neighbors, taken.iter().copied(), |_| true);
+            NeighborScores::from_history(&neighbors, taken.iter().copied(), 1, |_| true);
         assert_eq!(
-            (co_occurrence.top_items(9), co_occurrence.score(0)),
+            (co_occurrence.top_items(9, |_| true), co_occurrence.score(0)),
             (vec![], 0.0),
             "{taken:?}"
         );
     }
     let home = HomeNeighbors { together: neighbors, ..HomeNeighbors::default() };
-    let nobody = UserItems { taken: &[], seen: &[], neighbors: Some(&home) };
+    let texts = texts();
+    let nobody = UserItems { taken: &[], seen: &[], neighbors: Some((&home, &texts)) };
     assert_eq!(CatalogScorer::new(&model, ScoreWeights::DEFAULT).score_user(nobody), [0.0; ITEMS]);
     let one = SimilarityScorer::from_history(&model, [(7, 1.0)]).unwrap();
     assert_eq!(one.explanation_item(99, [(7, 1.0)]), None, "an item outside");

@@ -2,4 +2,5 @@
 
 pub mod bench;
 pub mod eval;
+mod memory;
 pub mod split;

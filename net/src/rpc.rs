@@ -110,6 +110,8 @@ rpc_methods! {
     VisitorInstructions = 276, "visitor_instructions";
     /// Fetches a model's card.
     ModelCard = 277, "model_card";
+    /// Fetches the lists of the domain from the node that builds them.
+    DomainLists = 278, "domain_lists";
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

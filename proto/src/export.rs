@@ -133,6 +133,7 @@ exports! {
     peer::ModelOffer,
     peer::ModelRequest,
     peer::ModelPart,
+    peer::ListsRequest,
     peer::ServingRequest,
     peer::Serving,
     v1::ClusterStatus,

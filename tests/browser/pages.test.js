@@ -69,12 +69,12 @@ test("a refusal ends the use of the profile, and consent brings it back", async 
   await page.getByText("The decision as JSON").click();
   await press(page, "Refuse");
   await assertText(page, "#decision[open]", /CONSENT_REFUSED/);
-  assert.equal(await page.locator(".reason", { hasText: "you liked" }).count(), 0);
+  assert.equal(await page.locator(".reason", { hasText: /because you|along with/ }).count(), 0);
   await auditPage(page, "refused");
   await press(page, "No answer");
   await assertText(page, "#decision", /CONSENT_MISSING/);
   await press(page, "Consent");
-  await assertText(page, ".cards", /because you liked/);
+  await assertText(page, ".cards", /because you|along with/);
 });
 
 test("a traveller's profile stays at home, also after a reload", async (t) => {

@@ -12,7 +12,7 @@ const SCALE = 1.5;
 
 /** The statements of the README's caption. The script fails if the shop says something else. */
 const PLACES = [
-  { name: "California", law: /Yes, without asking/, reason: /because you liked/ },
+  { name: "California", law: /Yes, without asking/, reason: /because you|along with/ },
   { name: "Germany", law: /Not without your consent/, reason: /popular/ },
 ];
 

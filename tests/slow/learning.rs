@@ -118,7 +118,7 @@ async fn each_node_serves_what_its_own_circle_has_learned() {
     let fitting = shown.iter().filter(|i| i.starts_with("drama") || i.starts_with("opera"));
     assert!(fitting.count() >= 6, "{shown:?}");
     assert!(shown.iter().any(|item| item.starts_with("opera")), "{shown:?}");
-    assert!(answer.main_parameters.iter().any(|p| p.name == "similarity to what you liked"));
+    assert!(answer.main_parameters.iter().any(|p| p.name == "similarity to your history"));
 
     // A user without the operator's scope must not be able to start learning.
     let refused =

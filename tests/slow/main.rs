@@ -12,6 +12,7 @@
 mod import;
 mod law;
 mod learning;
+mod next_item;
 mod residency;
 mod shipping;
 mod tls;

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use bailiwick_lab::bench::ann::AnnArgs;
+use bailiwick_lab::bench::lists::ListsArgs;
 use bailiwick_lab::bench::recommendation::{self, RecommendationArgs};
 use clap::{Args, Subcommand};
 
@@ -22,15 +23,19 @@ pub struct BenchCommand {
 enum BenchSubcommand {
     /// Compare the vector index with other engines, in this process and on one thread.
     Ann(AnnArgs),
+    /// Measure one build of a domain's lists, in this process and on one thread.
+    Lists(ListsArgs),
     /// Measure how much time the vector index saves a recommendation, in this process and on one thread.
     Recommendation(RecommendationArgs),
 }
 
 impl BenchCommand {
     /// Measures what was asked for and prints the report.
+    #[allow(clippy::print_stdout)] // a command prints its result to standard output
     pub(crate) async fn run(self) -> Result<(), Box<dyn Error>> {
         match self.what {
             Some(BenchSubcommand::Ann(args)) => args.run()?,
+            Some(BenchSubcommand::Lists(args)) => println!("{}", args.run()?),
             Some(BenchSubcommand::Recommendation(args)) => recommendation::run_and_report(&args)?,
             None => super::run_and_report(self.cluster).await?,
         }

@@ -153,7 +153,7 @@ async fn send_events(
 }
 
 fn row_to_message(row: EventRow) -> v1::ImportedEvent {
-    let EventRow { person, home, id, item, value, at, .. } = row;
+    let EventRow { person, home, id, item, value, at, order, .. } = row;
     let (age_band, consent) = (row.age_band.map(str::to_owned), row.consent.map(str::to_owned));
     v1::ImportedEvent {
         person,
@@ -165,5 +165,6 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         kind: row.kind.to_owned(),
         value,
         at,
+        order,
     }
 }

@@ -85,6 +85,19 @@ fn format_domain(domain: &v1::DomainModels) -> String {
     text
 }
 
+/// Formats the weights of one occasion, the largest first.
+fn format_occasion(weights: &v1::OccasionWeights) -> String {
+    let mut parts: Vec<_> = weights.parts.iter().filter(|(_, weight)| **weight >= 0.005).collect();
+    parts.sort_by(|a, b| b.1.total_cmp(a.1));
+    let parts: Vec<_> = parts.iter().map(|(part, weight)| format!("{part} {weight:.2}")).collect();
+    format!(
+        "  {}: {}; stale items count {:.2}\n",
+        weights.occasion,
+        parts.join(", "),
+        weights.stale
+    )
+}
+
 /// Formats the privacy budget that was spent.
 fn format_privacy(ledger: &v1::PrivacyLedger) -> String {
     let noisy = ledger.spent.iter().filter(|spent| spent.epsilon.is_some()).count();
@@ -128,6 +141,10 @@ pub(super) fn format_status(status: &v1::LearningStatus) -> String {
     text.push_str(&format_privacy(&status.privacy.clone().unwrap_or_default()));
     if text.is_empty() {
         text.push_str("nothing was learned yet\n");
+    }
+    if !status.weights.is_empty() {
+        let _ = writeln!(text, "weights of the ranking in {}:", status.domain);
+        text.extend(status.weights.iter().map(format_occasion));
     }
     text.extend(status.domains.iter().map(format_domain));
     text.extend(status.refused_circles.iter().map(|refusal| format!("refused circle {refusal}\n")));

@@ -163,7 +163,11 @@ impl DevTokenMinter {
         self.mint_staff_token("operator", home, "items:write policy:read cluster:admin recommend")
     }
 
-    pub(crate) fn mint_staff_token(
+    /// Mints a token with these scopes, which spaces divide.
+    ///
+    /// # Errors
+    /// [`ClientError::DevToken`].
+    pub fn mint_staff_token(
         &self,
         name: &str,
         home: &Jurisdiction,

@@ -26,8 +26,8 @@ pub enum LearnError {
     },
     /// Some nodes do not serve the model.
     #[error(
-        "the model is ready, but after {} s these nodes do not serve it: {nodes}; `bailiwick learn status` shows when \
-         they do",
+        "the model is ready, but after {} s these nodes do not serve it or its lists: {nodes}; `bailiwick learn status` \
+         shows when they do",
         after.as_secs()
     )]
     NotServed {

@@ -58,8 +58,8 @@ pub async fn release_model(
     wait_for_own_circle(client, status).await
 }
 
-/// Starts a run in each circle, or joins those under way. Then waits until every node serves its domain's model. `say`
-/// receives progress messages.
+/// Starts a run in each circle, or joins those under way. Then waits until every node serves its domain's model, and
+/// lists that were built after the run. `say` receives progress messages.
 ///
 /// # Errors
 /// [`LearnError::RunFailed`] if the run fails, [`LearnError::NotStarted`] or [`LearnError::NotServed`] after a time
@@ -80,8 +80,11 @@ pub async fn run(
                 if run.is_none() && began.elapsed() > START_TIMEOUT {
                     return Err(LearnError::NotStarted { after: START_TIMEOUT });
                 }
-                if run.is_some() && progress.follow_runs(&status, &mut say)? {
-                    return wait_until_served(client, status, SERVING_TIMEOUT).await;
+                let ended = run.map_or(Ok(false), |_| progress.follow_runs(&status, &mut say));
+                if !matches!(ended, Ok(false)) {
+                    // A domain without a model still gets lists, such as those of its orders.
+                    let served = wait_until_served(client, status, SERVING_TIMEOUT).await;
+                    return ended.and(served);
                 }
             }
             Err(error) if last_answer.elapsed() > SILENCE_MAX => return Err(error.into()),
@@ -157,7 +160,18 @@ fn list_expected_models(status: &v1::LearningStatus) -> BTreeSet<(String, String
         .collect()
 }
 
-/// Waits until every node serves the model that is active in `status`.
+/// Lists the nodes whose lists are older than the end of their domain's run. A run that broke is not waited for.
+fn list_nodes_with_old_lists(status: &v1::LearningStatus) -> impl Iterator<Item = &str> {
+    status.domains.iter().flat_map(|domain| {
+        let ended = domain.run.as_ref().filter(|run| run.phase == "done" || run.lacks_people);
+        let is_old = move |node: &&v1::NodeModel| {
+            ended.zip(node.lists_run.as_ref()).is_some_and(|(run, lists)| run.run != *lists)
+        };
+        domain.nodes.iter().filter(is_old).map(|node| node.node.as_str())
+    })
+}
+
+/// Waits until every node serves the model that is active in `status`, and lists that go with it.
 async fn wait_until_served(
     client: &ApiClient,
     mut status: v1::LearningStatus,
@@ -170,7 +184,9 @@ async fn wait_until_served(
         let served: BTreeSet<_> =
             list_nodes(&status).map(|(node, _)| (&node.node, node.sha256.as_ref())).collect();
         let others = expected.iter().filter(|(node, model)| !served.contains(&(node, Some(model))));
-        let missing: Vec<&str> = others.map(|(node, _)| node.as_str()).collect();
+        let missing =
+            others.map(|(node, _)| node.as_str()).chain(list_nodes_with_old_lists(&status));
+        let missing = Vec::from_iter(BTreeSet::from_iter(missing));
         if missing.is_empty() {
             return Ok(status);
         }

@@ -88,7 +88,21 @@ async fn a_model_that_a_node_does_not_serve_is_an_error() {
     let client = ApiClient::new("http://127.0.0.1:1").unwrap();
     let waiting: v1::LearningStatus = serde_json::from_value(waiting).unwrap();
     let error = wait_until_served(&client, waiting, Duration::ZERO).await.unwrap_err();
-    assert!(error.to_string().contains("do not serve it: eu-west-1;"), "{error}");
+    assert!(error.to_string().contains("do not serve it or its lists: eu-west-1;"), "{error}");
+}
+
+#[tokio::test]
+async fn lists_from_before_the_run_are_waited_for_also_where_it_lacked_people() {
+    let with_lists = |lists_run: &str| {
+        let mut both = status("b", "done", "b");
+        let nodes =
+            json!([{"node": "us-west-1", "lists_run": lists_run}, {"node": "of-release-2"}]);
+        both["domains"] = json!([{"domain": "us", "nodes": nodes, "run": {"run": "c", "phase": "failed", "lacks_people": true}}]);
+        both
+    };
+    let statuses = vec![json!({}), with_lists(""), with_lists("a"), with_lists("c")];
+    let learned = learn((StatusCode::OK, json!({})), statuses).await.unwrap();
+    assert_eq!(learned.domains[0].nodes[0].lists_run(), "c");
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@
 
 mod circle;
 mod item_vectors;
+mod lists;
 mod math;
 mod review;
 mod scoring;
@@ -19,6 +20,14 @@ pub use circle::{
     LearningLaw, PlannedNoise, WIDE_COST_MAX, describe_disclosure,
 };
 pub use item_vectors::learn_item_vectors;
+pub use lists::history::{TimedHistory, count_test_items};
+pub use lists::home_neighbors::HomeNeighbors;
+pub use lists::neighbors::ItemNeighbors;
+pub use lists::scores::NeighborScores;
+pub use lists::texts::{TextIndex, TextScores};
+pub use lists::together::{NeighborOptions, build_neighbors};
+pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
+pub use lists::{DomainLists, OrderCounts, OrderPair};
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;
 pub use review::{
@@ -26,12 +35,8 @@ pub use review::{
     UserComparison, compare_by_group,
 };
 pub use scoring::catalog::{CatalogScorer, UserItems};
-pub use scoring::co_occurrence::CoOccurrenceScores;
-pub use scoring::home_neighbors::HomeNeighbors;
-pub use scoring::item_knn::{ItemNeighbors, NeighborOptions, UsersByItem};
 pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
 pub use scoring::similarity::SimilarityScorer;
-pub use scoring::texts::ItemTexts;
 pub use scoring::{ScoreWeights, top_items};
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;
@@ -47,6 +52,7 @@ pub use update::privacy::{
     DELTA_RANGE, EPSILON_RANGE, NoiseMultiplier, PrivacyBudget, PrivacyCost,
 };
 pub use update::quantized::{QuantizationStep, QuantizedUpdate};
+pub use update::support::ItemSupport;
 pub use update::{DomainUpdate, UpdateBounds, UpdateCounts};
 
 use crate::error_kind::ErrorKind;

@@ -11,7 +11,7 @@ use super::set::PackRef;
 use super::signal::{AlgorithmVariant, Signal, SignalSet};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::lattice::{OriginQuotas, PrivacyEpsilon};
-use crate::policy::limits::LimitKind;
+use crate::policy::limits::{LimitKind, SupportFloor};
 use crate::policy::reason_code::ReasonCodeSet;
 use crate::policy::terms::{
     AgeAssurance, AgeBand, Consent, ListPurpose, LocalHour, PersonalizationToggle, ProfileRead,
@@ -182,6 +182,12 @@ impl Decision {
     #[must_use]
     pub fn k_min(&self) -> u32 {
         self.policy.limits.get(LimitKind::KMin)
+    }
+
+    /// Returns the fewest users behind an item or a pair that was learned.
+    #[must_use]
+    pub fn support_floor(&self) -> SupportFloor {
+        self.policy.limits.support_floor()
     }
 
     /// Returns the minimum diversity of the slate, from 0 to 1.

@@ -23,6 +23,10 @@ words! {
         LogDays = "log_days",
         /// The fewest users behind a count.
         KMin = "k_min",
+        /// The fewest users of an item that a model or a list learns from.
+        ItemSupportMin = "item_support_min",
+        /// The fewest users of two items that a list or a reason joins.
+        PairSupportMin = "pair_support_min",
     }
 }
 
@@ -35,6 +39,8 @@ impl LimitKind {
             Self::ProfileDays => 400,
             Self::EventsDays | Self::LogDays => 180,
             Self::KMin => 20,
+            Self::ItemSupportMin => 5,
+            Self::PairSupportMin => 3,
         }
     }
 
@@ -44,13 +50,15 @@ impl LimitKind {
         match self {
             Self::AccessDays | Self::ErasureDays => (1, DAYS_MAX),
             Self::ProfileDays | Self::EventsDays | Self::LogDays => (0, DAYS_MAX),
-            Self::KMin => (1, 1_000_000),
+            Self::KMin | Self::ItemSupportMin | Self::PairSupportMin => (1, 1_000_000),
         }
     }
 
     pub(crate) fn pick_stricter(self, one: u32, other: u32) -> u32 {
         match self {
-            Self::LogDays | Self::KMin => one.max(other),
+            Self::LogDays | Self::KMin | Self::ItemSupportMin | Self::PairSupportMin => {
+                one.max(other)
+            }
             _ => one.min(other),
         }
     }
@@ -71,6 +79,36 @@ impl LimitValues {
         self.numbers
             .get(&kind)
             .map_or(kind.built_in(), |named| kind.pick_stricter(*named, kind.built_in()))
+    }
+
+    /// Returns the two supports that hold.
+    #[must_use]
+    pub fn support_floor(&self) -> SupportFloor {
+        SupportFloor {
+            item_min: self.get(LimitKind::ItemSupportMin),
+            pair_min: self.get(LimitKind::PairSupportMin),
+        }
+    }
+
+    /// Returns whether a pack names this number itself.
+    #[must_use]
+    pub fn has_named(&self, kind: LimitKind) -> bool {
+        self.numbers.contains_key(&kind)
+    }
+}
+
+/// The fewest users behind anything that is learned without noise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SupportFloor {
+    /// The fewest users who took an item.
+    pub item_min: u32,
+    /// The fewest users who took both items of a pair.
+    pub pair_min: u32,
+}
+
+impl Default for SupportFloor {
+    fn default() -> Self {
+        LimitValues::default().support_floor()
     }
 }
 

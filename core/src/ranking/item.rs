@@ -27,6 +27,8 @@ pub struct ItemMetadata {
     pub origin: Option<String>,
     /// The time of publication, if known.
     pub published: Option<UnixMillis>,
+    /// The time at which the item first came into the catalog, if known.
+    pub added: Option<UnixMillis>,
     /// The time from which the item is never shown.
     pub expires: Option<UnixMillis>,
     /// The youngest age at which a user may see the item, in years.
@@ -53,6 +55,7 @@ impl ItemMetadata {
             creator: None,
             origin: None,
             published: None,
+            added: None,
             expires: None,
             min_age: 0,
             barred_in: Vec::new(),

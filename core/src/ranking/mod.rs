@@ -4,6 +4,8 @@
 //! declares the signals that it reads, and [`rank_items`] asks it only if all of them are granted. So no source reads
 //! data that the law or the user's choices forbid.
 
+mod blend;
+mod blend_search;
 mod calibration;
 mod candidate;
 mod constraints;
@@ -19,6 +21,8 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub use blend::{Blend, BlendPart, Blends, Occasion};
+pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, SourceScore};
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
@@ -29,7 +33,9 @@ pub use filter::{
 };
 pub use item::{ItemLookup, ItemMetadata, RowId};
 pub use objectives::{ObjectiveContext, SlateObjectives};
-pub use pipeline::{RankingRequest, RankingResult, ScoredItem, SourceFailure, rank_items};
+pub use pipeline::{
+    RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_items,
+};
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};
 pub use source::{CandidateSource, ROWS_PER_SEARCH_MAX, RowFilter, SourceError};

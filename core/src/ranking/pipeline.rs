@@ -48,6 +48,14 @@ pub struct ScoredItem {
     pub contributions: Vec<(SourceScore, f32)>,
 }
 
+impl ScoredItem {
+    /// Returns whether a contribution is a reason for an item with this score. That takes a twentieth of it.
+    #[must_use]
+    pub fn is_reason(contribution: f32, score: f32) -> bool {
+        contribution >= 0.05 * score
+    }
+}
+
 /// A slate with its explanation.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RankingResult {
@@ -71,6 +79,7 @@ pub struct RankingResult {
 /// 1. Each source whose signals are granted brings candidates, and the filters drop some.
 /// 2. Each source also scores the candidates that other sources brought.
 /// 3. The scorer combines the scores, and the slate is composed from the best candidates.
+/// 4. The sources that only order score the slate's items.
 pub fn rank_items(
     request: &RankingRequest,
     sources: &[Box<dyn CandidateSource + '_>],
@@ -78,38 +87,86 @@ pub fn rank_items(
     scorer: &dyn CandidateScorer,
     catalog: &dyn ItemLookup,
 ) -> RankingResult {
-    let keep = |row: RowId| {
+    let keep = combine_filters(filters, catalog);
+    let context = RankingContext {
+        request,
+        sources: select_granted(request, sources),
+        scorer,
+        shelf: catalog,
+        keep: &keep,
+    };
+    let queried_sources = context.sources.iter().map(|source| source.name()).collect();
+    let (candidates, failures) =
+        score_candidates(request, &context.sources, &|name| scorer.is_minor(name), &keep, catalog);
+    build_result(
+        &context,
+        candidates,
+        RankingResult { queried_sources, failures, ..Default::default() },
+    )
+}
+
+/// Returns the candidates that [`rank_items`] would choose from, each with the scores of all sources.
+pub fn collect_scores(
+    request: &RankingRequest,
+    sources: &[Box<dyn CandidateSource + '_>],
+    filters: &[Box<dyn CandidateFilter + '_>],
+    catalog: &dyn ItemLookup,
+) -> Vec<Candidate> {
+    let keep = combine_filters(filters, catalog);
+    score_candidates(request, &select_granted(request, sources), &|_| false, &keep, catalog).0
+}
+
+fn combine_filters(
+    filters: &[Box<dyn CandidateFilter + '_>],
+    catalog: &dyn ItemLookup,
+) -> impl Fn(RowId) -> bool {
+    |row| {
         catalog
             .metadata(row)
             .is_some_and(|item| filters.iter().all(|filter| filter.is_allowed(row, item)))
-    };
+    }
+}
+
+fn select_granted<'a>(
+    request: &RankingRequest,
+    sources: &'a [Box<dyn CandidateSource + 'a>],
+) -> Vec<&'a dyn CandidateSource> {
+    let all = sources.iter().map(|source| &**source);
+    all.filter(|source| source.required_signals().is_subset(request.granted_signals)).collect()
+}
+
+/// Returns the scored candidates in the order of their rows, and the errors of the sources that could not answer.
+fn score_candidates(
+    request: &RankingRequest,
+    sources: &[&dyn CandidateSource],
+    is_minor: &dyn Fn(&str) -> bool,
+    keep: &dyn Fn(RowId) -> bool,
+    catalog: &dyn ItemLookup,
+) -> (Vec<Candidate>, Vec<SourceFailure>) {
+    let choosing: Vec<_> = sources.iter().copied().filter(|source| !source.only_orders()).collect();
     let wanted = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
-    let mut result = RankingResult::default();
     let mut candidates = CandidateMap::new();
-    let queried = sources.iter().map(|source| &**source);
-    let queried: Vec<&dyn CandidateSource> =
-        queried.filter(|s| s.required_signals().is_subset(request.granted_signals)).collect();
-    result.queried_sources = queried.iter().map(|source| source.name()).collect();
-    result.failures = collect_candidates(&queried, wanted, &keep, &mut candidates);
-    backfill_origin(request, &queried, catalog, &keep, &mut candidates);
-    candidates.iter_mut().for_each(|(row, scores)| score_with_all_sources(&queried, *row, scores));
-    build_result(
-        &RankingContext { request, sources: queried, scorer, shelf: catalog, keep: &keep },
-        candidates,
-        result,
-    )
+    let failures = collect_candidates(&choosing, (wanted, is_minor), keep, None, &mut candidates);
+    backfill_origin(request, &choosing, catalog, keep, &mut candidates);
+    let complete = |(row, mut source_scores)| {
+        score_with_all_sources(&choosing, row, &mut source_scores);
+        Candidate { row, source_scores }
+    };
+    (candidates.into_iter().map(complete).collect(), failures)
 }
 
 /// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
 fn collect_candidates(
     sources: &[&dyn CandidateSource],
-    wanted: usize,
+    (most, is_minor): (usize, &dyn Fn(&str) -> bool),
     keep: &dyn Fn(RowId) -> bool,
+    mut passing_rows: Option<BTreeSet<RowId>>,
     candidates: &mut CandidateMap,
 ) -> Vec<SourceFailure> {
     let mut failures = Vec::new();
-    let mut passing_rows: Option<BTreeSet<RowId>> = None;
     for source in sources {
+        let kept = if is_minor(source.name()) { most / OVERSAMPLE } else { most };
+        let wanted = if source.searches_all_rows() { most } else { kept };
         let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
         let found = match source.find_candidates(wanted, &filter) {
             // The check is repeated here, so a source that ignores the filter can't bypass it.
@@ -122,7 +179,7 @@ fn collect_candidates(
         if source.searches_all_rows() && found.len() < wanted {
             passing_rows = Some(found.iter().map(|(row, _)| *row).collect());
         }
-        for (row, score) in found {
+        for (row, score) in found.into_iter().take(kept) {
             let scores = candidates.entry(row).or_default();
             // A source that is asked twice can return a row twice.
             if scores.iter().all(|other| other.source != score.source) {
@@ -148,7 +205,13 @@ fn backfill_origin(
         let there = candidates.keys().filter(|row| local(**row)).count();
         // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
         if there < wanted.min(catalog.origin_rows_max(place)) {
-            let _ = collect_candidates(sources, wanted, &|row| local(row) && keep(row), candidates);
+            let _ = collect_candidates(
+                sources,
+                (wanted, &|_| false),
+                &|row| local(row) && keep(row),
+                None,
+                candidates,
+            );
         }
     }
 }
@@ -195,19 +258,20 @@ struct RankingContext<'a> {
 
 fn build_result(
     context: &RankingContext<'_>,
-    scores_by_row: CandidateMap,
+    candidates: Vec<Candidate>,
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
-    let mut candidates: BTreeMap<RowId, Candidate> = scores_by_row
-        .into_iter()
-        .map(|(row, scores)| (row, Candidate { row, source_scores: scores }))
-        .collect();
-    let scored = candidates.values().map(|c| (c.row, context.scorer.score(c))).collect();
+    let scored = candidates.iter().map(|c| (c.row, context.scorer.score(c))).collect();
     let scored = select_shortlist(request, *catalog, scored);
     let slate =
         compose_slate(*catalog, &scored, request.limit, &request.constraints, &request.objectives);
     let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
+    let chosen = BTreeSet::from_iter(rows.iter().copied());
+    let shown = candidates.into_iter().filter(|candidate| chosen.contains(&candidate.row));
+    let mut candidates: CandidateMap =
+        shown.map(|shown| (shown.row, shown.source_scores)).collect();
+    result.failures.extend(context.order_slate(&mut rows, &mut candidates));
     result.explored_rows =
         request.exploration.explore_slate(*catalog, &request.constraints, context.keep, &mut rows);
     result.unmet_constraints = match result.explored_rows.is_empty() {
@@ -216,7 +280,7 @@ fn build_result(
     };
     let by_chance: BTreeSet<RowId> = result.explored_rows.iter().map(|item| item.row).collect();
     for row in rows {
-        let mut scores = candidates.remove(&row).map(|c| c.source_scores).unwrap_or_default();
+        let mut scores = candidates.remove(&row).unwrap_or_default();
         if by_chance.contains(&row) {
             score_with_all_sources(&context.sources, row, &mut scores);
             scores.push(ExplorationOptions::source_score());
@@ -228,15 +292,54 @@ fn build_result(
 }
 
 impl RankingContext<'_> {
+    /// Adds the scores of the sources that only order. Each row then moves by as many places as they change its rank, so
+    /// an order that objectives made stays where these sources say nothing.
+    fn order_slate(&self, rows: &mut Vec<RowId>, scores: &mut CandidateMap) -> Vec<SourceFailure> {
+        let ordering: Vec<_> = self.sources.iter().copied().filter(|s| s.only_orders()).collect();
+        if ordering.is_empty() {
+            return Vec::new();
+        }
+        let chosen = BTreeSet::from_iter(rows.iter().copied());
+        let before = self.rank_rows(scores);
+        let is_chosen = |row| chosen.contains(&row);
+        let failures = collect_candidates(
+            &ordering,
+            (rows.len(), &|_| false),
+            &is_chosen,
+            Some(chosen.clone()),
+            scores,
+        );
+        let after = self.rank_rows(scores);
+        let rank = |ranks: &BTreeMap<RowId, i64>, row| ranks.get(&row).copied().unwrap_or_default();
+        let mut moved: Vec<_> = (0..)
+            .zip(rows.drain(..))
+            .map(|(place, row)| (place + rank(&after, row) - rank(&before, row), row))
+            .collect();
+        moved.sort_by_key(|(place, _)| *place);
+        rows.extend(moved.into_iter().map(|(_, row)| row));
+        failures
+    }
+
+    /// Returns the place of each row by its score.
+    fn rank_rows(&self, scores: &CandidateMap) -> BTreeMap<RowId, i64> {
+        let sum = |(row, scores): (&RowId, &Vec<SourceScore>)| {
+            (*row, self.scorer.score(&Candidate { row: *row, source_scores: scores.clone() }))
+        };
+        let mut scored: Vec<_> = scores.iter().map(sum).collect();
+        scored.sort_by(|a, b| b.1.total_cmp(&a.1));
+        scored.into_iter().map(|(row, _)| row).zip(0..).collect()
+    }
+
     fn explain_candidate(&self, candidate: Candidate) -> ScoredItem {
         let (row, score) = (candidate.row, self.scorer.score(&candidate));
-        let source_scores = candidate.source_scores.into_iter();
-        let explained = source_scores
-            .map(|source_score| add_explanation_item(&self.sources, row, source_score));
-        let mut contributions: Vec<(SourceScore, f32)> = explained
-            .map(|source_score| (self.scorer.contribution(&source_score), source_score))
-            .map(|(s, p)| (p, s))
-            .collect();
+        let explain = |source_score: SourceScore| {
+            let share = self.scorer.contribution(row, &source_score);
+            match ScoredItem::is_reason(share, score) {
+                true => (add_explanation_item(&self.sources, row, source_score), share),
+                false => (source_score, share),
+            }
+        };
+        let mut contributions: Vec<_> = candidate.source_scores.into_iter().map(explain).collect();
         contributions.sort_by(|a, b| b.1.total_cmp(&a.1));
         ScoredItem { row, score, contributions }
     }

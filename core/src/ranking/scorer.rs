@@ -1,6 +1,6 @@
 //! The scorer: it combines the scores of all sources into one.
 
-use super::{Candidate, SourceScore};
+use super::{Candidate, RowId, SourceScore};
 
 /// The weight of a source or objective, with its description for users.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -15,12 +15,17 @@ pub struct RankingParameter {
 
 /// Combines the scores that sources gave a candidate.
 pub trait CandidateScorer {
-    /// Returns how much a source's score adds to the combined score.
-    fn contribution(&self, source_score: &SourceScore) -> f32;
+    /// Returns how much a source's score adds to the combined score of a row.
+    fn contribution(&self, row: RowId, source_score: &SourceScore) -> f32;
 
     /// Returns the combined score. It is the sum of the contributions, so they explain the score completely.
     fn score(&self, candidate: &Candidate) -> f32 {
-        candidate.source_scores.iter().map(|source_score| self.contribution(source_score)).sum()
+        candidate.source_scores.iter().map(|score| self.contribution(candidate.row, score)).sum()
+    }
+
+    /// Returns whether a source weighs too little to lift many items into a slate. It then brings fewer candidates.
+    fn is_minor(&self, _source: &str) -> bool {
+        false
     }
 
     /// Returns the weights of the sources in `used`, scaled to a sum of 1, largest first.
@@ -42,7 +47,7 @@ impl LinearScorer {
 }
 
 impl CandidateScorer for LinearScorer {
-    fn contribution(&self, source_score: &SourceScore) -> f32 {
+    fn contribution(&self, _: RowId, source_score: &SourceScore) -> f32 {
         let weight = self.weights.iter().find(|w| w.source == source_score.source);
         weight.map_or(0.0, |w| w.weight * source_score.score)
     }

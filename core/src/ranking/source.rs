@@ -77,6 +77,11 @@ pub trait CandidateSource {
         false
     }
 
+    /// Returns whether the source has no say in which items are shown, and only changes their order.
+    fn only_orders(&self) -> bool {
+        false
+    }
+
     /// Returns at most `wanted` rows that pass `filter`, best first, each with its score.
     ///
     /// # Errors

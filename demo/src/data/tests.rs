@@ -112,7 +112,7 @@ fn the_demo_learns_vectors_by_domain() {
     let with = demo.items.iter().filter(|item| item.vector.len() == 64).count();
     let without = demo.items.iter().filter(|item| item.vector.is_empty()).count();
     assert_eq!(with + without, demo.items.len());
-    assert!(with > 5000, "{with} vectors");
+    assert!((2000..4000).contains(&with), "{with} vectors; most films are below the floor");
 }
 
 #[test]

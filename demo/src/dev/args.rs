@@ -75,4 +75,7 @@ pub struct RunArgs {
     /// Seconds that a loosening of the law waits, instead of 24 hours. It is set once for a cluster.
     #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
     pub policy_wait: Option<u32>,
+    /// Further tables for the configuration of each node.
+    #[arg(skip)]
+    pub node_tables: &'static str,
 }

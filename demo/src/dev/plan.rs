@@ -161,7 +161,10 @@ pub(super) fn prepare_cluster(
     let plan = ClusterPlan { domains, shop_address, provider_section };
     for domain in &plan.domains {
         for node in &domain.nodes {
-            write_file(&node.config, &configs::format_node_config(layout, &plan, domain, node))?;
+            write_file(
+                &node.config,
+                &(configs::format_node_config(layout, &plan, domain, node) + args.node_tables),
+            )?;
         }
         write_file(
             &domain.router.config,

@@ -44,6 +44,8 @@ impl TempCluster {
             issuer: None,
             audience: None,
             policy_wait: None,
+            // An evaluation decides when to learn, and has the machine to itself.
+            node_tables: "[learning]\nevery_hours = 0\nlists_share = 1.0\n",
         };
         let plan = plan::prepare_cluster(&layout, &args)?;
         let progress = create_spinner("starting nodes and routers");

@@ -98,6 +98,8 @@ impl<'a> EventConverter<'a> {
                 at: at.clone(),
                 title,
                 id: String::new(),
+                order: (kind == "purchase" && !self.order.id.is_empty())
+                    .then(|| shorten_id(Sha256::new_with_prefix(&self.order.id))),
                 home: text(Home),
                 region: text(Region),
                 age_band,
@@ -281,11 +283,14 @@ impl<'a> EventConverter<'a> {
             hash.update(part.unwrap_or_default());
             hash.update([0]);
         }
-        // An id is unique for one person only, so 64 bits are enough.
-        let start =
-            hash.finalize().iter().take(8).fold(0, |start, byte| start << 8 | u64::from(*byte));
-        format!("import-{start:016x}")
+        shorten_id(hash)
     }
+}
+
+/// Turns a hash into an id. An id is unique for one person only, so 64 bits are enough.
+fn shorten_id(hash: Sha256) -> String {
+    let start = hash.finalize().iter().take(8).fold(0, |start, byte| start << 8 | u64::from(*byte));
+    format!("import-{start:016x}")
 }
 
 /// Returns whether a text may stand in a report. An address or an id in the wrong column may not.

@@ -64,6 +64,9 @@ pub struct EventRow {
     pub title: Option<String>,
     /// An id that is the same whenever this event is read.
     pub id: String,
+    /// A hash of the order's id, for a purchase that names one.
+    #[serde(skip)]
+    pub order: Option<String>,
     /// The person's country or jurisdiction, as it is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<String>,

@@ -200,6 +200,7 @@ impl SyntheticUser {
             taken_rows.extend(near.into_iter().map(|hit| hit.row));
         }
         let touch = |row: &RowId| PastInteraction {
+            kind: bailiwick_proto::validate::EventKind::Like,
             item: row_to_item_id(*row),
             weight: 1.0,
             at: UnixMillis(0),

@@ -5,14 +5,30 @@ use std::path::PathBuf;
 use bailiwick_core::learning::{DomainBalancing, LearningCircles, TrainingOptions};
 use clap::Args;
 
-/// Measure how good and how fair the slates are on a public data set. By default a real cluster loads the data,
-/// trains on it and answers through its public API.
+/// Measure how good and how fair the slates are, on a history in time or on a split data set. By default a real cluster
+/// loads the data, trains on it and answers through its public API.
 #[derive(Debug, Clone, Args)]
 pub struct EvalArgs {
     /// Folder with `train.tsv.gz` and `test.tsv.gz`. Each has a header and the columns user and item, numbered from
     /// 0. An `items.tsv.gz` may add the columns title, creator, category and language.
-    #[arg(long)]
-    pub path: PathBuf,
+    #[arg(long, required_unless_present = "replay")]
+    pub path: Option<PathBuf>,
+    /// Replay this file of events in time, and ask for each next item beside three baselines. It may be any file that
+    /// `import events` reads. `fading` is a made-up news site.
+    #[arg(long, value_name = "FILE", conflicts_with_all = [
+        "path", "in_process", "central", "domains", "circles", "cluster", "threads", "every", "held_out", "sweep",
+        "epsilon", "balance", "against", "svg",
+    ])]
+    pub replay: Option<PathBuf>,
+    /// With --replay: a file of items, as `import items` reads it.
+    #[arg(long, value_name = "FILE", requires = "replay")]
+    pub items: Option<PathBuf>,
+    /// With --replay: the number of last days that are judged.
+    #[arg(long, default_value_t = 5, requires = "replay", value_parser = clap::value_parser!(u16).range(1..=85))]
+    pub days: u16,
+    /// With --replay: the most events of a day that are asked for.
+    #[arg(long, default_value_t = 1000, requires = "replay", value_parser = clap::value_parser!(u32).range(1..))]
+    pub cases: u32,
     /// Train and rank in this process, without a cluster. The sums and scores are the same, but there are no links,
     /// packs and minimums. --central, --domains, --threads, --held-out, --sweep, --epsilon and --balance imply this
     /// flag.

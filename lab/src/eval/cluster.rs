@@ -197,7 +197,7 @@ impl SlateSource for ClusterVariant<'_> {
     }
 }
 
-fn list_domain_routers(cluster: &TempCluster) -> Result<Vec<DomainRouter>, EvalError> {
+pub(super) fn list_domain_routers(cluster: &TempCluster) -> Result<Vec<DomainRouter>, EvalError> {
     let to_domain_router = |router: &bailiwick_demo::dev::RouterPlan| {
         let home = router.location.parse();
         let home =

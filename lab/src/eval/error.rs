@@ -14,6 +14,14 @@ pub enum EvalError {
     /// The split can't be read.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// A file to replay can't be read.
+    #[error(transparent)]
+    Read(#[from] bailiwick_import::ReadError),
+    /// The events to replay have no order.
+    #[error(
+        "--replay: the events have no times, or all the same; name a file with a column of times"
+    )]
+    NoTimes,
     /// The model can't be trained.
     #[error("learning stopped: {0}")]
     Learning(#[from] LearningError),
@@ -66,7 +74,9 @@ impl EvalError {
         match self {
             Self::Data(error) => error.kind(),
             Self::Learning(error) => error.kind(),
-            Self::NoTestItems
+            Self::Read(_)
+            | Self::NoTimes
+            | Self::NoTestItems
             | Self::UnknownDomain { .. }
             | Self::TooManyDomains
             | Self::Svg { .. } => ErrorKind::Invalid,

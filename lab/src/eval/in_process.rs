@@ -121,7 +121,9 @@ impl<'a> ModelVariant<'a> {
                 .get(seen.len().saturating_sub(self.history_items_max)..)
                 .unwrap_or_default(),
             seen,
-            neighbors: neighbors.filter(|_| self.parts != ScoreParts::Vectors),
+            neighbors: neighbors
+                .filter(|_| self.parts != ScoreParts::Vectors)
+                .map(|lists| (lists, &*self.model.texts)),
         }
     }
 }

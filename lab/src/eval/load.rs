@@ -95,13 +95,13 @@ async fn put_users(
     split: &TrainTestSplit,
     say: &mut impl FnMut(&str),
 ) -> Result<(), EvalError> {
-    let done = AtomicUsize::new(0);
+    let (done, at) = (AtomicUsize::new(0), jiff::Timestamp::now());
     let trainable_users = || split.users().filter(|&user| split.may_train_on(user));
     let count = trainable_users().count();
     let put = |user: usize| {
         let done = &done;
         async move {
-            put_user(cluster, routers, split, user).await?;
+            put_user(cluster, routers, split, user, at).await?;
             Ok::<usize, EvalError>(done.fetch_add(1, Ordering::Relaxed) + 1)
         }
     };
@@ -144,6 +144,7 @@ async fn put_user(
     routers: &[DomainRouter],
     split: &TrainTestSplit,
     user: usize,
+    at: jiff::Timestamp,
 ) -> Result<(), EvalError> {
     let train = split.train_items(user);
     if train.is_empty() {
@@ -159,7 +160,8 @@ async fn put_user(
     };
     let consent: v1::Consent = retry(|| client.put("/v1/me/consent", &consent)).await?;
     let items = train.iter().filter_map(|item| split.items().get(*item as usize));
-    let events: Vec<_> = items.enumerate().map(|(at, item)| build_like_event(at, item)).collect();
+    let events: Vec<_> =
+        items.enumerate().map(|(place, item)| build_like_event(place, item, at)).collect();
     // The receipt tells any replica that takes the events about the consent.
     for part in events.chunks(EVENTS_PER_REQUEST) {
         let request =
@@ -175,16 +177,13 @@ async fn put_user(
     Ok(())
 }
 
-/// Builds the event of the `at`th item that a user took. It is one second later than the event before.
-fn build_like_event(at: usize, item: &ItemMetadata) -> v1::Event {
-    let seconds = i64::try_from(at).unwrap_or_default();
-    let begin = jiff::Timestamp::now().as_second() - 86_400;
-    let moment = jiff::Timestamp::from_second(begin.saturating_add(seconds));
+/// Builds the event of the `place`th item that a user took. A split has no order, so all events have one time.
+fn build_like_event(place: usize, item: &ItemMetadata, at: jiff::Timestamp) -> v1::Event {
     v1::Event {
-        id: format!("train-{at}"),
+        id: format!("train-{place}"),
         item: item.id.to_string(),
         kind: "like".into(),
-        at: moment.ok().map(|moment| moment.to_string()),
+        at: Some(at.to_string()),
         ..v1::Event::default()
     }
 }

@@ -1,5 +1,5 @@
 //! `bailiwick eval`: measures how good and how fair the slates are, on a public data set with training and test
-//! items.
+//! items. With `--replay` it replays a history in time instead (`replay/`).
 //!
 //! A [`SlateSource`] makes the slates. It is either a real cluster or a model in this process. The cluster is started
 //! for the evaluation and used through its public API. The model is trained on pooled data or circle by circle. The
@@ -13,6 +13,7 @@ mod error;
 mod in_process;
 mod load;
 mod popular;
+mod replay;
 mod report;
 mod slates;
 mod sweeps;
@@ -22,6 +23,7 @@ mod training;
 pub use args::EvalArgs;
 pub use baseline_comparison::{BaselineComparisons, MeanDifference, PairedComparison};
 pub use error::EvalError;
+pub use replay::{ReplayReport, replay_history};
 pub use report::fairness::{FairnessReport, GroupMetrics};
 pub use report::times::ElapsedTime;
 pub use report::{DomainMetrics, EvalReport, VariantMetrics};
@@ -52,7 +54,8 @@ pub fn run(args: &EvalArgs, mut say: impl FnMut(&str)) -> Result<EvalReport, Eva
     if !args.is_in_process() && args.domain_count() > args::DOMAINS_DEFAULT.into() {
         return Err(EvalError::TooManyDomains);
     }
-    let split = TrainTestSplit::read(&args.path)?.with_domains(args.domain_count());
+    let split = TrainTestSplit::read(args.path.as_ref().ok_or(EvalError::NoTestItems)?)?
+        .with_domains(args.domain_count());
     let split = match args.held_out {
         Some(share) => split.with_holdout(share, args.seed),
         None => split,
@@ -163,17 +166,22 @@ fn collect_slates(
 /// As [`run`].
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub fn run_and_report(args: &EvalArgs) -> Result<(), EvalError> {
+    if let Some(file) = &args.replay {
+        let report = replay_history(file, args, |line| eprintln!("{line}"))?;
+        println!("{}", format_report(&report, args));
+        return Ok(());
+    }
     let report = run(args, |line| eprintln!("{line}"))?;
-    let text = match args.json {
-        true => serde_json::to_string(&report).unwrap_or_default(),
-        false => report.to_string(),
-    };
-    println!("{text}");
+    println!("{}", format_report(&report, args));
     match (&args.svg, report.to_svg()) {
         (Some(file), Some(picture)) => std::fs::write(file, picture)
             .map_err(|source| EvalError::Svg { file: file.clone(), source }),
         _ => Ok(()),
     }
+}
+
+fn format_report(report: &(impl serde::Serialize + ToString), args: &EvalArgs) -> String {
+    if args.json { serde_json::to_string(report).unwrap_or_default() } else { report.to_string() }
 }
 
 #[cfg(test)]

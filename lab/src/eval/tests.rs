@@ -41,7 +41,11 @@ fn two_tastes() -> tempfile::TempDir {
 
 fn args(path: &Path) -> EvalArgs {
     EvalArgs {
-        path: path.to_owned(),
+        path: Some(path.to_owned()),
+        replay: None,
+        items: None,
+        days: 10,
+        cases: 500,
         in_process: false,
         central: false,
         domains: Some(2),

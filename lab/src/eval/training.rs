@@ -4,10 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use bailiwick_core::learning::{
-    DomainBalancing, DomainUpdate, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemTexts,
-    LearningError, PopulationStats, QuantizedUpdate, ScoreWeights, TasteGroups, TrainingOptions,
-    TrainingRound, UpdateCounts, train_model,
+    DomainBalancing, DomainUpdate, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemSupport,
+    LearningError, Matrix, PopulationStats, QuantizedUpdate, ScoreWeights, TasteGroups, TextIndex,
+    TrainingOptions, TrainingRound, UpdateCounts, train_model,
 };
+use bailiwick_core::policy::SupportFloor;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use rand_distr::{Distribution as _, StandardNormal};
@@ -16,6 +17,7 @@ use serde::Serialize;
 use super::circles::{name_circle, plan_circles};
 use super::slates::map_parallel;
 use super::{EvalArgs, EvalError};
+use crate::memory::memory_peak_bytes;
 use crate::split::TrainTestSplit;
 
 /// The bytes that one value takes on the network, in a domain's update and in a model.
@@ -58,6 +60,7 @@ pub(super) struct CircleModel {
 pub(super) struct TrainedModel {
     pub(super) circles: Vec<CircleModel>,
     pub(super) neighbors_by_domain: Vec<HomeNeighbors>,
+    pub(super) texts: Arc<TextIndex>,
     pub(super) threads: usize,
     pub(super) cost: TrainingCost,
 }
@@ -70,12 +73,16 @@ impl TrainedModel {
         args: &EvalArgs,
         say: &mut impl FnMut(&str),
     ) -> Result<Self, EvalError> {
-        let (threads, interactions) = (args.thread_count(), read_domains(split, options)?);
+        let texts = Arc::new(TextIndex::default().with_items(split.items().iter().map(Some)));
+        let (threads, interactions) = (args.thread_count(), read_domains(split, options, &texts)?);
         let (mut noise, mut circles) = (NoiseGenerator::new(options, args.seed), Vec::new());
         for domains in plan_circles(args)? {
             let name = name_circle(&domains);
             let users: Vec<_> =
                 domains.iter().filter_map(|at| interactions.get(*at)).cloned().collect();
+            let has_enough_users = users.iter().map(InteractionMatrix::user_count).sum::<usize>()
+                >= options.people_min as usize;
+            let users = if options.budget.is_some() { users } else { drop_rare_items(&users) };
             let progress = |done: u32, of: u32, counts: UpdateCounts| {
                 if done.is_multiple_of(20) || done == of {
                     let loss = counts.loss / counts.examples;
@@ -88,14 +95,20 @@ impl TrainedModel {
                 noise.add_noise(&mut total);
                 Ok(total)
             };
-            let embeddings = train_model(&users, *options, sum, progress)?;
+            let embeddings = match train_model(&users, *options, sum, progress) {
+                // A cluster would rank without a model, too.
+                Err(LearningError::TooFewContributors { .. }) if has_enough_users => {
+                    let none = || Matrix::zeros(split.item_count(), 1);
+                    EmbeddingModel::from_raw_vectors(none(), none())?
+                }
+                trained => trained?,
+            };
             say(&format!("{name}: {}", describe_weights(&embeddings)));
             circles.push(CircleModel { domains, embeddings });
         }
-        let build = |users: &InteractionMatrix| HomeNeighbors::build(users, ScoreWeights::DEFAULT);
-        let neighbors_by_domain = map_parallel(&interactions, threads, build)?;
+        let neighbors_by_domain = map_parallel(&interactions, threads, HomeNeighbors::build)?;
         let cost = TrainingCost::estimate(split.item_count(), options);
-        Ok(Self { circles, neighbors_by_domain, threads, cost })
+        Ok(Self { circles, neighbors_by_domain, texts, threads, cost })
     }
 
     /// Returns the number of items that have a useful vector in some circle.
@@ -104,6 +117,16 @@ impl TrainedModel {
         let items = models().map(|model| model.target_vectors().shape().0).max().unwrap_or(0);
         (0..).take(items).filter(|item| models().any(|model| model.has_embedding(*item))).count()
     }
+}
+
+/// Returns the users of a circle without the items below the built-in floor.
+fn drop_rare_items(domains: &[InteractionMatrix]) -> Vec<InteractionMatrix> {
+    let (support, users_min) =
+        (ItemSupport::from_domains(domains), SupportFloor::default().item_min);
+    domains
+        .iter()
+        .map(|users| users.retain_items(|item| support.is_supported(item, users_min)))
+        .collect()
 }
 
 fn describe_weights(model: &EmbeddingModel) -> String {
@@ -119,9 +142,8 @@ fn describe_weights(model: &EmbeddingModel) -> String {
 fn read_domains(
     split: &TrainTestSplit,
     options: &TrainingOptions,
+    texts: &Arc<TextIndex>,
 ) -> Result<Vec<InteractionMatrix>, LearningError> {
-    let texts = ItemTexts::default().with_items(split.items().iter().map(Some)).into_neighbors();
-    let texts = Arc::new(texts);
     let group_user = |taken: &[u32]| {
         let items = taken.iter().filter_map(|item| split.items().get(*item as usize));
         TasteGroups::from_items(
@@ -132,7 +154,7 @@ fn read_domains(
         if options.budget.is_none() { options.balance } else { DomainBalancing::default() };
     let complete = |users: InteractionMatrix| {
         let weights = balance.user_weights(&users.rows().map(group_user).collect::<Vec<_>>());
-        users.with_user_weights(weights).with_text_neighbors(Arc::clone(&texts))
+        users.with_user_weights(weights).with_texts(Arc::clone(texts))
     };
     Ok(split.interactions_by_domain(options.person_items_max)?.into_iter().map(complete).collect())
 }
@@ -213,16 +235,9 @@ impl TrainingCost {
     }
 }
 
-/// Returns the peak resident memory, as Linux reports it.
-fn memory_peak_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
-}
-
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::learning::{Matrix, TrainingRun};
+    use bailiwick_core::learning::TrainingRun;
 
     use super::*;
     use bailiwick_testkit::data_sets::find_data_sets;

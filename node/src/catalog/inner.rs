@@ -6,23 +6,25 @@ use std::sync::Arc;
 
 use bailiwick_ann::{IndexOptions, LiveIndex};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::HomeNeighbors;
+use bailiwick_core::learning::TextIndex;
 use bailiwick_core::ranking::{ItemMetadata, RowId};
 use bailiwick_proto::store::{GenerationManifest, ItemRow, SpaceRow};
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::RowBinding;
 use super::rows::{self, CatalogRowKind};
-use crate::models::ServedModel;
+use super::vector_mean::VectorSum;
+use crate::models::{ServedLists, ServedModel};
 
 #[derive(Default)]
 pub(super) struct CatalogState {
     pub(super) row_by_item: HashMap<ItemId, RowId>,
     pub(super) entries: Vec<Option<CatalogEntry>>,
     pub(super) editorial_rows: BTreeMap<(u32, ItemId), RowId>,
-    pub(super) newest_rows: BTreeSet<(Reverse<UnixMillis>, RowId)>,
-    pub(super) rows_by_category: HashMap<String, BTreeSet<RowId>>,
-    pub(super) rows_by_creator: HashMap<String, BTreeSet<(Reverse<UnixMillis>, RowId)>>,
+    pub(super) newest_rows: BTreeSet<DatedRow>,
+    pub(super) rows_by_category: HashMap<String, BTreeSet<DatedRow>>,
+    pub(super) rows_by_creator: HashMap<String, BTreeSet<DatedRow>>,
     /// The number of rows by origin.
     pub(super) origin_counts: BTreeMap<String, usize>,
     pub(super) item_index: Option<Arc<LiveIndex>>,
@@ -30,21 +32,21 @@ pub(super) struct CatalogState {
     pub(super) idle_vectors: BTreeMap<RowId, Box<[f32]>>,
     /// The latest generation of the index that the group has published.
     pub(super) published_generation: Option<Arc<GenerationManifest>>,
-    pub(super) model_binding: Option<ModelBinding>,
+    pub(super) vector_sum: VectorSum,
+    pub(super) texts: TextIndex,
+    pub(super) model: Option<RowBinding<ServedModel>>,
+    pub(super) lists: Option<RowBinding<ServedLists>>,
     pub(super) applied_index: u64,
     pub(super) item_count: usize,
     /// The number of rows loaded at the start. The index must have room for them before its first merge.
     pub(super) initial_rows: usize,
 }
 
-/// The served model, with the mapping between its item numbers and the catalog's rows.
-pub(super) struct ModelBinding {
-    pub(super) model: Arc<ServedModel>,
-    pub(super) row_by_number: Vec<Option<RowId>>,
-    /// The number of each row, and whether the model has vectors for it.
-    pub(super) number_by_row: Vec<Option<(u32, bool)>>,
-    /// The lists of this domain, by the model's numbers.
-    pub(super) item_neighbors: Option<Arc<HomeNeighbors>>,
+/// A row in the order of publication, the latest first. A hash orders the rows of one date, and not their ids.
+pub(super) type DatedRow = (Reverse<UnixMillis>, u64, RowId);
+
+pub(super) fn date_row(metadata: &ItemMetadata, row: RowId) -> DatedRow {
+    (Reverse(metadata.published.unwrap_or_default()), metadata.id.stable_hash(), row)
 }
 
 pub(super) struct CatalogEntry {
@@ -52,34 +54,7 @@ pub(super) struct CatalogEntry {
     pub(super) vector: Option<Box<[f32]>>,
 }
 
-impl ModelBinding {
-    /// Maps an item's row to the model's number, if the model's run included the item.
-    fn bind_row(&mut self, item: &ItemId, row: RowId) {
-        let Some(number) = self.model.numbering().number_of(item) else { return };
-        if let Some(place) = self.row_by_number.get_mut(number as usize) {
-            *place = Some(row);
-        }
-        let at = row as usize;
-        if self.number_by_row.len() <= at {
-            self.number_by_row.resize(at + 1, None);
-        }
-        if let Some(place) = self.number_by_row.get_mut(at) {
-            *place = Some((number, self.model.embeddings().has_embedding(number)));
-        }
-    }
-}
-
 impl CatalogState {
-    /// Maps all current rows to a model's numbers. Later rows are mapped when they are added.
-    pub(super) fn bind_model(&mut self, binding: Option<ModelBinding>) {
-        self.model_binding = binding.map(|mut binding| {
-            binding.row_by_number.fill(None);
-            binding.number_by_row.clear();
-            self.row_by_item.iter().for_each(|(item, row)| binding.bind_row(item, *row));
-            binding
-        });
-    }
-
     /// Returns the number of rows from a place or from a part of it.
     pub(super) fn count_from_origin(&self, place: &str) -> usize {
         let within = self.origin_counts.range(place.to_owned()..);
@@ -131,7 +106,7 @@ impl CatalogState {
 
     /// Fills a new index with the vectors that have its length.
     fn replace_index(&mut self, index: LiveIndex) {
-        self.item_index = Some(Arc::new(index));
+        (self.item_index, self.vector_sum) = (Some(Arc::new(index)), VectorSum::default());
         let mut vectors = std::mem::take(&mut self.idle_vectors);
         let entries = (0..).zip(&mut self.entries);
         vectors
@@ -149,6 +124,7 @@ impl CatalogState {
         let at = self.get_or_assign_row(&metadata.id);
         self.unindex(at);
         self.index_item(at, &metadata);
+        self.texts.set_item(at, Some(&metadata));
         let vector = self.put_vector(at, &row.vector);
         if let Some(place) = self.entries.get_mut(at as usize) {
             self.item_count += usize::from(place.is_none());
@@ -164,7 +140,11 @@ impl CatalogState {
             return None;
         }
         match index.upsert(at, vector) {
-            Ok(()) => index.vector(at).map(Vec::into_boxed_slice),
+            Ok(()) => {
+                let stored = index.vector(at)?;
+                self.vector_sum.add(&stored, 1.0);
+                Some(stored.into())
+            }
             Err(error) => {
                 // The item is committed and can't be refused any more. It is served without its vector.
                 tracing::warn!(%error, "an item's vector is not indexed");
@@ -182,9 +162,8 @@ impl CatalogState {
         let row = RowId::try_from(self.entries.len()).unwrap_or(RowId::MAX);
         self.entries.push(None);
         self.row_by_item.insert(item.clone(), row);
-        if let Some(binding) = &mut self.model_binding {
-            binding.bind_row(item, row);
-        }
+        self.model.iter_mut().for_each(|model| model.add_row(item, row));
+        self.lists.iter_mut().for_each(|lists| lists.add_row(item, row));
         row
     }
 
@@ -192,7 +171,7 @@ impl CatalogState {
         if let Some(rank) = metadata.editorial_rank {
             self.editorial_rows.insert((rank, metadata.id.clone()), at);
         }
-        let dated = (Reverse(metadata.published.unwrap_or_default()), at);
+        let dated = date_row(metadata, at);
         self.newest_rows.insert(dated);
         if let Some(creator) = &metadata.creator {
             self.rows_by_creator.entry(creator.clone()).or_default().insert(dated);
@@ -201,7 +180,7 @@ impl CatalogState {
             *self.origin_counts.entry(origin.clone()).or_default() += 1;
         }
         for category in &metadata.category {
-            self.rows_by_category.entry(category.clone()).or_default().insert(at);
+            self.rows_by_category.entry(category.clone()).or_default().insert(dated);
         }
     }
 
@@ -211,7 +190,8 @@ impl CatalogState {
         if let Some(rank) = old.metadata.editorial_rank {
             self.editorial_rows.remove(&(rank, old.metadata.id.clone()));
         }
-        let dated = (Reverse(old.metadata.published.unwrap_or_default()), at);
+        let dated = date_row(&old.metadata, at);
+        old.vector.iter().for_each(|vector| self.vector_sum.add(vector, -1.0));
         self.newest_rows.remove(&dated);
         if let Some(creator) = &old.metadata.creator
             && let Some(rows) = self.rows_by_creator.get_mut(creator)
@@ -228,7 +208,7 @@ impl CatalogState {
         }
         for category in &old.metadata.category {
             if let Some(rows) = self.rows_by_category.get_mut(category) {
-                rows.remove(&at);
+                rows.remove(&dated);
             }
         }
     }
@@ -236,6 +216,7 @@ impl CatalogState {
     fn remove_item(&mut self, item: &ItemId) {
         let Some(at) = self.row_by_item.get(item).copied() else { return };
         self.unindex(at);
+        self.texts.set_item(at, None);
         if let Some(place) = self.entries.get_mut(at as usize) {
             self.item_count -= usize::from(place.is_some());
             *place = None;

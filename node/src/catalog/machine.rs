@@ -12,6 +12,7 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
 };
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::rows::{FORMAT, GENERATION_KEY, SPACE_KEY, item_key, row_to_metadata, space_to_row};
@@ -71,7 +72,12 @@ fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
     }
 }
 
-fn put_items(items: Vec<ItemRow>, view: &mut StateView<'_>) -> CatalogOutcome {
+/// Stores items. From log version 7 on, a new item gets the time `added_ms`, and any other keeps its own.
+fn put_items(
+    items: Vec<ItemRow>,
+    added_ms: Option<i64>,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
     let mut outcome = CatalogOutcome::default();
     let mut dimensions = read_dimensions(view);
     for (position, item) in (0..).zip(items) {
@@ -80,8 +86,11 @@ fn put_items(items: Vec<ItemRow>, view: &mut StateView<'_>) -> CatalogOutcome {
                 dimensions = u32::try_from(item.vector.len()).ok();
                 put_space(dimensions.unwrap_or_default(), view)?;
             }
-            let row = item.encode_to_vec();
-            view.put(&item_key(&item.item), row).map_err(|refusal| refusal.to_string())
+            let key = item_key(&item.item);
+            let stored = || ItemRow::decode(view.get(&key)?).ok().map(|row| row.added_ms);
+            let added_ms = added_ms.map_or(0, |now| stored().unwrap_or(now));
+            view.put(&key, ItemRow { added_ms, ..item }.encode_to_vec())
+                .map_err(|refusal| refusal.to_string())
         });
         match put {
             Ok(()) => outcome.changed += 1,
@@ -138,19 +147,26 @@ fn delete_item(item: &str, view: &mut StateView<'_>) -> CatalogOutcome {
 /// # Errors
 /// [`CommandDecodeError`].
 pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeError> {
+    decode_with_time(bytes).map(|(change, _)| change)
+}
+
+fn decode_with_time(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> {
     let command = CatalogCommand::decode(bytes).map_err(|_| CommandDecodeError::Malformed)?;
     // A change that this build does not know is decoded as none.
-    command.change.filter(|_| command.format <= FORMAT).ok_or(CommandDecodeError::Newer)
+    let change = command.change.filter(|_| command.format <= FORMAT);
+    Ok((change.ok_or(CommandDecodeError::Newer)?, command.at_ms))
 }
 
 impl StateMachine for CatalogMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
-        let outcome = match decode_catalog_command(command) {
-            Ok(Command::PutItems(put)) => put_items(put.items, view),
-            Ok(Command::HideItem(hide)) => hide_item(&hide, view),
-            Ok(Command::ResizeVectors(dimensions)) => resize_vectors(dimensions, view),
-            Ok(Command::DeleteItem(delete)) => delete_item(&delete.item, view),
-            Ok(Command::NameGeneration(naming)) => {
+        let outcome = match decode_with_time(command) {
+            Ok((Command::PutItems(put), at_ms)) => {
+                put_items(put.items, (at.log_version >= LogVersion::SEVENTH).then_some(at_ms), view)
+            }
+            Ok((Command::HideItem(hide), _)) => hide_item(&hide, view),
+            Ok((Command::ResizeVectors(dimensions), _)) => resize_vectors(dimensions, view),
+            Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, view),
+            Ok((Command::NameGeneration(naming), _)) => {
                 match index_manifest::publish_manifest(naming, at.index, view) {
                     Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
                     Err(reason) => refused_outcome(&reason),

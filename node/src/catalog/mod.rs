@@ -1,12 +1,15 @@
 //! The item catalog: its replicated rows, and its copy in each node's memory.
 
+mod binding;
 mod index_manifest;
 mod inner;
 mod machine;
 mod proof_check;
 mod rows;
+mod vector_mean;
 mod view;
 
+pub use binding::RowBinding;
 pub use index_manifest::check_catalog_proposal;
 pub use machine::{CatalogMachine, decode_catalog_command};
 pub use proof_check::ProofCheckingMachine;

@@ -58,7 +58,11 @@ impl CatalogReplica {
     /// Applies a change as the next entry of the log.
     pub(crate) fn apply(&mut self, change: Command) -> CatalogOutcome {
         self.index += 1;
-        let command = CatalogCommand { format: FORMAT, at_ms: 0, change: Some(change) };
+        let command = CatalogCommand {
+            format: FORMAT,
+            at_ms: self.index.cast_signed(),
+            change: Some(change),
+        };
         let at = CommandPosition { index: self.index, term: 1, log_version: LogVersion::NEWEST };
         let mut outcome = Vec::new();
         let changes = self

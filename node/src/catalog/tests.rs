@@ -117,3 +117,14 @@ fn vectors_change_their_length_and_may_change_back() {
         check(&replica, &[1.0, 1.0], "b");
     }
 }
+
+#[test]
+fn an_item_keeps_the_time_of_its_first_upload() {
+    use bailiwick_core::ranking::ItemLookup as _;
+    let mut replica = CatalogReplica::new();
+    replica.put_items([test_item("a", &[])]);
+    replica.put_items([test_item("a", &[]), test_item("b", &[])]);
+    replica.reload();
+    let view = replica.catalog.view();
+    assert_eq!([0, 1].map(|row| view.metadata(row).unwrap().added.unwrap().0), [1, 2]);
+}

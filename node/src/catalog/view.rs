@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::HomeNeighbors;
+use bailiwick_core::learning::TextIndex;
 use bailiwick_core::ranking::{ItemLookup, ItemMetadata, RowId};
 use bailiwick_proto::store::{GenerationManifest, ItemRow};
 use bailiwick_proto::v1;
@@ -15,12 +15,13 @@ use bailiwick_proto::validate::validate_item;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
 use prost::Message as _;
 
-use super::inner::{CatalogState, ModelBinding};
+use super::RowBinding;
+use super::inner::{CatalogState, date_row};
 use super::rows::{self, GENERATION_KEY, SPACE_KEY};
-use crate::models::ServedModel;
+use crate::models::{ServedLists, ServedModel};
 
 /// The number of rows read at a time when the catalog is loaded.
 const ROWS_PER_PAGE: usize = 1000;
@@ -78,25 +79,17 @@ impl ItemCatalog {
 
     /// Serves a model from the next view on. `None` stops serving one.
     pub fn serve_model(&self, model: Option<Arc<ServedModel>>) {
-        // The binding is allocated before the lock is taken. Views wait only while rows and numbers are
-        // matched.
-        let binding = model.map(|model| ModelBinding {
-            row_by_number: vec![None; model.item_ids().len()],
-            number_by_row: Vec::new(),
-            item_neighbors: None,
-            model,
-        });
-        self.state.write().bind_model(binding);
+        // Views go on while rows and numbers are matched.
+        let state = self.state.upgradable_read();
+        let bound = model.map(|model| RowBinding::new(model, &state.row_by_item));
+        let _old = std::mem::replace(&mut RwLockUpgradableReadGuard::upgrade(state).model, bound);
     }
 
-    /// Serves the lists of this domain beside `model`, whose item numbers they use. Does nothing
-    /// if another model is served.
-    pub fn serve_item_neighbors(&self, model: &Arc<ServedModel>, lists: Arc<HomeNeighbors>) {
-        if let Some(binding) = &mut self.state.write().model_binding
-            && Arc::ptr_eq(&binding.model, model)
-        {
-            binding.item_neighbors = Some(lists);
-        }
+    /// Serves the lists of this domain from the next view on.
+    pub fn serve_lists(&self, lists: Arc<ServedLists>) {
+        let state = self.state.upgradable_read();
+        let bound = RowBinding::new(lists, &state.row_by_item);
+        let _old = RwLockUpgradableReadGuard::upgrade(state).lists.replace(bound);
     }
 
     /// Creates a catalog of these items without a Raft group, for benchmarks. Invalid items are left out.
@@ -141,8 +134,9 @@ impl ItemCatalog {
         }
         fresh.applied_index = applied;
         let mut state = self.state.write();
-        let binding = state.model_binding.take();
-        fresh.bind_model(binding);
+        let rows = &fresh.row_by_item;
+        fresh.model = state.model.as_ref().map(|model| RowBinding::new(model.shared(), rows));
+        fresh.lists = state.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), rows));
         *state = fresh;
         Ok(())
     }
@@ -165,12 +159,12 @@ impl CatalogView<'_> {
 
     /// Returns all rows, the latest publication first.
     pub fn newest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.0.newest_rows.iter().map(|(_, row)| *row)
+        self.0.newest_rows.iter().map(|(.., row)| *row)
     }
 
     /// Returns the rows of a creator, the latest publication first.
     pub fn rows_of_creator(&self, creator: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.0.rows_by_creator.get(creator).into_iter().flatten().map(|(_, row)| *row)
+        self.0.rows_by_creator.get(creator).into_iter().flatten().map(|(.., row)| *row)
     }
 
     /// Returns whether an interest in the row's item reveals a sensitive attribute.
@@ -179,9 +173,14 @@ impl CatalogView<'_> {
         self.metadata(row).is_some_and(|item| item.is_sensitive)
     }
 
-    /// Returns the rows of a category.
+    /// Sorts rows as [`CatalogView::newest_rows`] lists them.
+    pub fn sort_newest_first(&self, rows: &mut [RowId]) {
+        rows.sort_by_cached_key(|row| self.metadata(*row).map(|item| date_row(item, *row)));
+    }
+
+    /// Returns the rows of a category, the latest publication first.
     pub fn rows_in_category(&self, category: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.0.rows_by_category.get(category).into_iter().flatten().copied()
+        self.0.rows_by_category.get(category).into_iter().flatten().map(|(.., row)| *row)
     }
 
     /// Returns the rows of any of these categories, if they are at most `most`. A row in two categories counts
@@ -194,7 +193,7 @@ impl CatalogView<'_> {
     ) -> Option<BTreeSet<RowId>> {
         let find_rows = |category: &str| self.0.rows_by_category.get(category);
         let count: usize = categories.clone().filter_map(find_rows).map(BTreeSet::len).sum();
-        (count <= most).then(|| categories.filter_map(find_rows).flatten().copied().collect())
+        (count <= most).then(|| categories.flat_map(|name| self.rows_in_category(name)).collect())
     }
 
     /// Returns all items with their rows.
@@ -220,38 +219,48 @@ impl CatalogView<'_> {
         self.0.item_index.as_deref()
     }
 
-    /// Returns the served model.
+    /// Returns the served model. Its rows include items below the floor; [`CatalogView::model_number`] masks those.
     #[must_use]
-    pub fn served_model(&self) -> Option<&ServedModel> {
-        self.0.model_binding.as_ref().map(|binding| &*binding.model)
+    pub fn served_model(&self) -> Option<&RowBinding<ServedModel>> {
+        self.0.model.as_ref()
     }
 
-    /// Returns the lists of this domain, by the model's numbers.
+    /// Returns the model's number of a row, if at least `users_min` users took its item. A model that kept a lower
+    /// floor, or none, is masked by the counts of this domain.
     #[must_use]
-    pub fn item_neighbors(&self) -> Option<&HomeNeighbors> {
-        self.0.model_binding.as_ref()?.item_neighbors.as_deref()
+    pub fn model_number(&self, row: RowId, users_min: u32) -> Option<u32> {
+        let model = self.served_model()?;
+        let count_users = || {
+            let lists = self.served_lists()?;
+            Some(lists.lists.count_users(lists.row_to_number(row)?))
+        };
+        let is_supported =
+            model.item_support_min() >= users_min || count_users() >= Some(users_min);
+        model.row_to_number(row).filter(|_| is_supported)
     }
 
-    /// Returns the model's number of a row, or `None` if the model does not know the item.
+    /// Returns the lists of this domain.
     #[must_use]
-    pub fn row_to_model_number(&self, row: RowId) -> Option<u32> {
-        self.find_number(row).filter(|(_, is_learned)| *is_learned).map(|(number, _)| number)
+    pub fn served_lists(&self) -> Option<&RowBinding<ServedLists>> {
+        self.0.lists.as_ref()
     }
 
-    /// Returns the number of a row in the lists. They also cover items that the model has no vectors for.
+    /// Maps lists to the current rows without serving them.
     #[must_use]
-    pub fn row_to_list_number(&self, row: RowId) -> Option<u32> {
-        self.find_number(row).map(|(number, _)| number)
+    pub fn bind_lists(&self, lists: Arc<ServedLists>) -> RowBinding<ServedLists> {
+        RowBinding::new(lists, &self.0.row_by_item)
     }
 
-    fn find_number(&self, row: RowId) -> Option<(u32, bool)> {
-        *self.0.model_binding.as_ref()?.number_by_row.get(row as usize)?
+    /// Returns the index of the items' texts, by row.
+    #[must_use]
+    pub fn texts(&self) -> &TextIndex {
+        &self.0.texts
     }
 
-    /// Returns the row of a model's number.
+    /// Returns the mean of the items' own vectors.
     #[must_use]
-    pub fn model_number_to_row(&self, number: u32) -> Option<RowId> {
-        self.0.model_binding.as_ref()?.row_by_number.get(number as usize).copied().flatten()
+    pub fn mean_vector(&self) -> Vec<f32> {
+        self.0.vector_sum.mean()
     }
 
     /// Returns the log index up to which the view is current.
@@ -282,7 +291,10 @@ impl ItemLookup for CatalogView<'_> {
     /// two spaces can't be compared. So an item that the served model does not know has none.
     fn embedding(&self, row: RowId) -> Option<&[f32]> {
         match self.served_model() {
-            Some(model) => model.embeddings().embedding(self.row_to_model_number(row)?),
+            Some(model) => {
+                let floor = self.served_lists().map(|lists| lists.lists.floor).unwrap_or_default();
+                model.embeddings().embedding(self.model_number(row, floor.item_min)?)
+            }
             None => self.vector(row),
         }
     }

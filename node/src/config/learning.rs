@@ -8,14 +8,15 @@ use serde::Deserialize;
 use super::ErrorCollector;
 use crate::learning::{LearningSettings, RetrainingSchedule};
 
-/// The settings for learning, as written. Without `every_hours` or `moved`, no run starts by itself.
+/// The settings for learning, as written.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawLearning {
-    /// The hours between the starts of two runs. Without this or `moved`, only `bailiwick learn` starts one.
-    #[schemars(example = 24)]
+    /// The hours between the starts of two runs. The first starts once there is enough to learn from. With 0 and
+    /// without `moved`, only `bailiwick learn` starts one.
+    #[schemars(extend("default" = 24))]
     pub every_hours: Option<u32>,
-    /// The change in the number of items that starts a run, as a share of the items that the model knows.
+    /// The change in the number of items that starts a run, as a share of the catalog at the last run.
     #[schemars(example = 0.1)]
     pub moved: Option<f64>,
     /// The domains that learn together. Without it, the widest circles that the packs allow.
@@ -27,27 +28,32 @@ pub struct RawLearning {
     /// The minutes between two comparisons of a newly served model with the one before. Each reads all users.
     #[schemars(extend("default" = LearningSettings::default().watch_interval.as_secs() / 60))]
     pub watch_minutes: Option<u32>,
+    /// The share of one core that the building of lists may take while events arrive. Lists wait at most two minutes.
+    #[schemars(extend("default" = LearningSettings::default().lists_share))]
+    pub lists_share: Option<f64>,
 }
 
 pub(super) fn parse_learning(errors: &mut ErrorCollector, raw: &RawLearning) -> LearningSettings {
-    for (name, count) in [("every_hours", raw.every_hours), ("watch_minutes", raw.watch_minutes)] {
-        if count == Some(0) {
-            errors.0.push(format!("  learning.{name}: 0 is not 1 or more"));
-        }
+    if raw.watch_minutes == Some(0) {
+        errors.0.push("  learning.watch_minutes: 0 is not 1 or more".into());
     }
-    for (name, share) in [("moved", raw.moved), ("loss_max", raw.loss_max)] {
+    for (name, share) in
+        [("moved", raw.moved), ("loss_max", raw.loss_max), ("lists_share", raw.lists_share)]
+    {
         if let Some(share) = share.filter(|share| !(0.01..=1.0).contains(share)) {
             errors.0.push(format!("  learning.{name}: {share} is not 0.01 to 1"));
         }
     }
     let (defaults, minute) = (LearningSettings::default(), Duration::from_secs(60));
-    let interval = raw.every_hours.map(|hours| minute * 60 * hours);
+    let interval = raw.every_hours.map(|hours| minute * 60 * hours).or(defaults.schedule.interval);
+    let interval = interval.filter(|every| !every.is_zero());
     LearningSettings {
         schedule: RetrainingSchedule { interval, catalog_change_min: raw.moved },
         circles: raw
             .circles
             .as_ref()
             .and_then(|text| errors.ok_or_record("learning.circles", text.parse())),
+        lists_share: raw.lists_share.unwrap_or(defaults.lists_share),
         loss_max: raw.loss_max.unwrap_or(defaults.loss_max),
         watch_interval: raw
             .watch_minutes

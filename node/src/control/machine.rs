@@ -22,7 +22,7 @@ use bailiwick_raft::types::LogVersion;
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use super::proposal::needs_sixth_version;
+use super::proposal::find_later_version;
 use super::state::ControlState;
 use super::unsigned::{self, WrittenRow};
 use super::{SnapshotAudit, learning};
@@ -167,7 +167,7 @@ impl ControlMachine {
         view: &mut StateView<'_>,
     ) -> Result<(), Failure> {
         if !self.needs_signatures(at)
-            || at.log_version < LogVersion::SIXTH && needs_sixth_version(statement)
+            || find_later_version(statement).is_some_and(|(needed, _)| at.log_version < needed)
         {
             return Err(refused_failure("statements count once all nodes are upgraded"));
         }

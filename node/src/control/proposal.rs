@@ -4,7 +4,7 @@
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_core::policy::PackFile;
+use bailiwick_core::policy::{LimitKind, PackFile};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::statement_body::Content;
@@ -69,10 +69,9 @@ pub(crate) fn check_command_version(
     version: Option<LogVersion>,
 ) -> Result<(), Failure> {
     let (needed, what) = match decode_control_command(command) {
-        Ok((Command::Statement(statement), _)) if needs_sixth_version(&statement) => {
-            (LogVersion::SIXTH, "host names and changes of machines")
+        Ok((Command::Statement(statement), _)) => {
+            find_later_version(&statement).unwrap_or((LogVersion::FOURTH, "statements"))
         }
-        Ok((Command::Statement(_), _)) => (LogVersion::FOURTH, "statements"),
         Ok((Command::Circle(_), _)) => (LogVersion::FIFTH, "learning circles"),
         _ => return Ok(()),
     };
@@ -89,13 +88,24 @@ pub(crate) fn check_command_version(
     ))
 }
 
-pub(super) fn needs_sixth_version(statement: &DomainStatement) -> bool {
-    match StatementBody::decode(statement.body.as_slice()).ok().and_then(|body| body.content) {
-        Some(Content::Node(node)) => {
-            NodeRecord::from_proto(&node).is_some_and(|node| node.has_host_name())
+/// Returns the log version that added a statement's content, with a name for it, if that came after the ledger.
+pub(super) fn find_later_version(
+    statement: &DomainStatement,
+) -> Option<(LogVersion, &'static str)> {
+    let machines = (LogVersion::SIXTH, "host names and changes of machines");
+    let source = match StatementBody::decode(statement.body.as_slice()).ok()?.content? {
+        Content::Node(node) => {
+            return NodeRecord::from_proto(&node)?.has_host_name().then_some(machines);
         }
-        content => matches!(content, Some(Content::Machine(_))),
-    }
+        Content::Machine(_) => return Some(machines),
+        Content::PackFile(pack) => pack.source,
+        Content::Staff(signed) => signed.source?,
+        _ => return None,
+    };
+    let file = PackFile::parse(&source).ok()?;
+    let is_named = |kind| file.limits().iter().any(|limits| limits.values.has_named(kind));
+    (is_named(LimitKind::ItemSupportMin) || is_named(LimitKind::PairSupportMin))
+        .then_some((LogVersion::SEVENTH, "packs with item_support_min or pair_support_min"))
 }
 
 fn pack_domain(source: &str) -> Option<DomainId> {
@@ -127,10 +137,15 @@ mod tests {
             at_ms: 0,
         };
         let machine = DomainStatement { body: body.encode_to_vec(), ..Default::default() };
+        let limits = "[[limits]]\npair_support_min = 9\ncite = 'none'\nstatus = 'firm'\n";
+        let source = format!("{}\n{limits}", include_str!("../../../deploy/policies/US.toml"));
+        let content = Some(Content::PackFile(bailiwick_proto::store::PutPack { source }));
+        let body = StatementBody { content, at_ms: 0 }.encode_to_vec();
         for (change, needed) in [
             (Command::Statement(statement), 4),
             (Command::Circle(claim), 5),
             (Command::Statement(machine), 6),
+            (Command::Statement(DomainStatement { body, ..Default::default() }), 7),
         ] {
             let command =
                 ControlCommand { format: 1, at_ms: 0, change: Some(change) }.encode_to_vec();

@@ -21,7 +21,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::checkpoint::CheckpointStore;
 use super::circles::terms_from_proto;
-use super::{LearningSettings, NeighborListPositions, UpdateCounter};
+use super::{LearningSettings, UpdateCounter};
 use crate::blobs::BlobTransfer;
 use crate::catalog::ItemCatalog;
 use crate::cluster::{ControlClient, RaftGroups};
@@ -33,8 +33,8 @@ use crate::policy::PolicyResolver;
 
 /// Version of the messages between nodes.
 pub(crate) const FORMAT: u32 = 1;
-/// Version of the messages of a session. Version 3 has a wide spectral basis with counts, and tests five weights.
-pub(crate) const SESSION_FORMAT: u32 = 3;
+/// Version of the messages of a session. Version 4 counts the users of each item first.
+pub(crate) const SESSION_FORMAT: u32 = 4;
 /// Time limit for a call to a peer, and for a read barrier of a group.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of sessions that a node takes part in at one time.
@@ -85,8 +85,6 @@ pub struct FederatedLearning {
     pub update_counter: Arc<UpdateCounter>,
     /// The node's settings.
     pub settings: LearningSettings,
-    /// Log indexes at which the item neighbors were built.
-    pub neighbor_positions: NeighborListPositions,
 }
 
 pub(crate) fn draw_random_id() -> Result<[u8; 16], Failure> {
@@ -198,9 +196,7 @@ impl FederatedLearning {
             RpcMethod::CheckpointOffer => {
                 Some(self.fetch_offered_checkpoint(from, body.clone()).await)
             }
-            RpcMethod::ServedModel => Some(Ok(RpcReply::exported(&Serving {
-                sha256: self.models.served_hash().unwrap_or_default(),
-            }))),
+            RpcMethod::ServedModel => Some(Ok(RpcReply::exported(&self.report_serving()))),
             _ => None,
         }
     }
@@ -243,15 +239,23 @@ impl FederatedLearning {
         Ok(key.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?.public)
     }
 
-    /// The hash of the model that a node serves. `None` if it serves none or does not answer.
-    pub async fn fetch_served_hash(&self, node: &NodeId) -> Option<Vec<u8>> {
+    fn report_serving(&self) -> Serving {
+        let (sha256, lists) = (self.models.served_hash(), self.lists_stamp().unwrap_or_default());
+        Serving {
+            sha256: sha256.unwrap_or_default(),
+            lists_run: Some(lists.run),
+            lists_ms: lists.built_ms,
+        }
+    }
+
+    /// The model and the lists that a node serves. `None` if it does not answer.
+    pub async fn fetch_serving(&self, node: &NodeId) -> Option<Serving> {
         if *node == self.node {
-            return self.models.served_hash();
+            return Some(self.report_serving());
         }
         let link = self.mesh.get_or_dial(node).await.ok()?;
         let request = ServingRequest { format: FORMAT };
         let target = RpcTarget::without_group(RpcMethod::ServedModel);
-        let answer = link.call(target, &request, Duration::from_millis(500)).await.ok()?;
-        Serving::decode(answer).ok().map(|found| found.sha256).filter(|hash| !hash.is_empty())
+        Serving::decode(link.call(target, &request, Duration::from_millis(500)).await.ok()?).ok()
     }
 }

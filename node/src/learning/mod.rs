@@ -41,8 +41,8 @@ pub mod checkpoint;
 pub(crate) mod circles;
 pub(crate) mod coordinator;
 mod error;
-mod item_knn;
 mod learner;
+mod lists;
 mod participant;
 mod release;
 mod settings;
@@ -53,14 +53,14 @@ pub use coordinator::schedule::RetrainingSchedule;
 pub use coordinator::secure_sum::{MaskedUpdate, SecureAggregator};
 pub use coordinator::task::coordinate_training;
 pub use error::AggregationError;
-pub use item_knn::{NeighborListPositions, maintain_item_neighbors};
 pub use learner::{FederatedLearning, KeyOffers};
+pub use lists::maintain_lists;
 pub use model_sync::maintain_served_model;
 pub use participant::contributor::{ContributorError, MaskedContributor};
 pub use participant::key_exchange::{KeyExchange, RunId};
 pub use participant::masks::{PairMasks, RoundAttempt};
 pub(crate) use participant::terms::privacy_budget;
-pub use participant::terms::{PrivacyTerms, default_options, training_options};
+pub use participant::terms::{Census, PrivacyTerms, default_options, training_options};
 pub use participant::update_quota::{QuotaExceeded, UpdateCounter, UpdateQuota};
 pub use participant::users::{
     DepartedUsers, TrainingDataError, UserHistory, UserShardReader, may_train_on, read_histories,

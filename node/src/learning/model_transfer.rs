@@ -72,7 +72,7 @@ impl FederatedLearning {
             )
             .await?;
         self.run_blocking(move |learning| learning.check_model_file(&manifest)).await?;
-        Ok(RpcReply::exported(&Serving { sha256: content.sha256.to_vec() }))
+        Ok(RpcReply::exported(&Serving { sha256: content.sha256.to_vec(), ..Serving::default() }))
     }
 
     /// Has the circle's other nodes fetch a finished model.

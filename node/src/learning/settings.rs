@@ -17,6 +17,8 @@ pub struct LearningSettings {
     pub loss_max: f64,
     /// The time between two comparisons of a newly served model with the one before.
     pub watch_interval: Duration,
+    /// The share of one core that the building of lists may take while events arrive.
+    pub lists_share: f64,
 }
 
 impl Default for LearningSettings {
@@ -26,6 +28,7 @@ impl Default for LearningSettings {
             circles: None,
             loss_max: 0.05,
             watch_interval: Duration::from_secs(3600),
+            lists_share: 0.05,
         }
     }
 }

@@ -1,8 +1,19 @@
-//! The numbering of items in a run. It is the same for all domains.
+//! The numbering of items in a model or in lists. It is the same on all nodes.
 
 use std::collections::HashMap;
 
 use bailiwick_core::ids::ItemId;
+
+/// A model or lists, whose items have numbers.
+pub trait NumberedItems {
+    /// Returns the numbers of the items.
+    fn numbering(&self) -> &ItemNumbering;
+
+    /// Returns whether anything is known about an item.
+    fn is_known(&self, _number: u32) -> bool {
+        true
+    }
+}
 
 /// Items with their numbers, in the order of their ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

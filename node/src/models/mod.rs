@@ -1,4 +1,4 @@
-//! Finished models: files that are named by the hash of their content, and the model that a node serves.
+//! Finished models: files that are named by the hash of their content, and the model and lists that a node serves.
 //!
 //! ```text
 //! <sha256>.model   BWMODEL1, origin, counts, score weights, item ids, target vectors, history vectors, index, checksum
@@ -9,11 +9,14 @@ pub(crate) mod cache;
 mod file;
 mod index;
 pub(crate) mod item_numbering;
+mod lists;
 mod served;
 pub(crate) mod store;
 mod tuning;
 
 pub use file::{ModelFile, ModelFileError};
+pub use item_numbering::NumberedItems;
+pub use lists::ServedLists;
 pub use served::ServedModel;
 pub use store::ModelStore;
 pub use tuning::tune_index;

@@ -4,7 +4,7 @@ use bailiwick_ann::{AnnError, LiveIndex};
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::learning::EmbeddingModel;
 
-use super::item_numbering::ItemNumbering;
+use super::item_numbering::{ItemNumbering, NumberedItems};
 use super::{ModelFile, index};
 
 /// A model that a node serves.
@@ -13,6 +13,7 @@ pub struct ServedModel {
     numbering: ItemNumbering,
     model: EmbeddingModel,
     index: LiveIndex,
+    item_support_min: u32,
 }
 
 impl ServedModel {
@@ -22,12 +23,12 @@ impl ServedModel {
     /// # Errors
     /// [`AnnError`].
     pub fn from_file(sha256: Vec<u8>, file: ModelFile) -> Result<Self, AnnError> {
-        let ModelFile { numbering, model, index, .. } = file;
+        let ModelFile { numbering, model, index, origin } = file;
         let index = match index::read(&index, &model) {
             Some(index) => index,
             None => index::build(&model)?,
         };
-        Ok(Self { sha256, numbering, model, index })
+        Ok(Self { sha256, numbering, model, index, item_support_min: origin.item_support_min })
     }
 
     /// Hash of the model's file.
@@ -36,16 +37,16 @@ impl ServedModel {
         &self.sha256
     }
 
+    /// The fewest users behind each item, as far as the run could prove that.
+    #[must_use]
+    pub fn item_support_min(&self) -> u32 {
+        self.item_support_min
+    }
+
     /// The items, by number.
     #[must_use]
     pub fn item_ids(&self) -> &[ItemId] {
         self.numbering.item_ids()
-    }
-
-    /// Numbers of the items.
-    #[must_use]
-    pub fn numbering(&self) -> &ItemNumbering {
-        &self.numbering
     }
 
     /// The number of an item with learned vectors. `None` for other items.
@@ -64,5 +65,15 @@ impl ServedModel {
     #[must_use]
     pub fn index(&self) -> &LiveIndex {
         &self.index
+    }
+}
+
+impl NumberedItems for ServedModel {
+    fn numbering(&self) -> &ItemNumbering {
+        &self.numbering
+    }
+
+    fn is_known(&self, number: u32) -> bool {
+        self.model.has_embedding(number)
     }
 }

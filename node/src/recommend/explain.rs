@@ -1,18 +1,15 @@
 //! Explanations of a slate: the items in the answer, and for each item the signals that brought it.
 
 use bailiwick_core::ranking::{
-    ExplorationOptions, ExploredRow, ItemLookup, RankingParameter, RankingResult, ScoredItem,
-    SourceScore, UnmetConstraint,
+    BlendPart, ExplorationOptions, ExploredRow, ItemLookup, Occasion, RankingParameter,
+    RankingResult, ScoredItem, SourceScore, UnmetConstraint,
 };
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 
-use super::content::ContentSource;
-use super::following::FollowedSource;
-use super::item_title;
-use super::sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
-use crate::recommend::co_occurrence::CoOccurrenceSource;
-use crate::recommend::seeds::SeedItems;
+use super::UserHistory;
+use super::fit::FitKind;
+use super::reasons::{sentence_with_title, sentence_without_title};
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,92 +20,70 @@ pub enum HistoryDisclosure {
     Hidden,
 }
 
-/// Converts the items of a slate to protobuf, for the answer.
+/// Converts the items of a slate to protobuf, for the answer. `history` is the one that they were ranked by.
 #[must_use]
 pub fn items_to_proto(
     ranking: &RankingResult,
     catalog: &dyn ItemLookup,
+    history: &UserHistory,
     disclosure: HistoryDisclosure,
 ) -> Vec<v1::RankedItem> {
-    ranking.items.iter().filter_map(|item| item_to_proto(item, catalog, disclosure)).collect()
+    let explainer = SlateExplainer { catalog, history, disclosure };
+    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item)).collect()
 }
 
-fn item_to_proto(
-    item: &ScoredItem,
-    catalog: &dyn ItemLookup,
+struct SlateExplainer<'a> {
+    catalog: &'a dyn ItemLookup,
+    history: &'a UserHistory,
     disclosure: HistoryDisclosure,
-) -> Option<v1::RankedItem> {
-    let metadata = catalog.metadata(item.row)?;
-    Some(v1::RankedItem {
-        item: metadata.id.to_string(),
-        score: f64::from(item.score),
-        title: metadata.title.clone(),
-        why: item
-            .contributions
-            .iter()
-            .map(|(source_score, _)| reason_to_proto(source_score, catalog, disclosure))
-            .collect(),
-    })
 }
 
-fn reason_to_proto(
-    source_score: &SourceScore,
-    catalog: &dyn ItemLookup,
-    disclosure: HistoryDisclosure,
-) -> v1::Why {
-    let is_source = |names: [&str; 2]| names.contains(&source_score.source);
-    let personal = is_source(SeedItems::PROFILE)
-        || is_source([CoOccurrenceSource::TAKEN_TOGETHER, CoOccurrenceSource::SIMILAR_TEXTS])
-        || source_score.source == ContentSource::PROFILE;
-    let from = source_score
-        .explanation_item
-        .filter(|_| !personal || disclosure == HistoryDisclosure::Named);
-    let name = from.map(|row| item_title(catalog, row)).filter(|title| !title.trim().is_empty());
-    let text = match (source_score.source, name) {
-        (_, Some(name)) if is_source(SeedItems::PROFILE) => format!("because you liked {name}"),
-        (_, None) if is_source(SeedItems::PROFILE) => "because of what you liked".into(),
-        (CoOccurrenceSource::TAKEN_TOGETHER, Some(name)) => {
-            format!("people here took it along with {name}")
+impl SlateExplainer<'_> {
+    fn item_to_proto(&self, item: &ScoredItem) -> Option<v1::RankedItem> {
+        let metadata = self.catalog.metadata(item.row)?;
+        let is_reason = |(score, share): &&(SourceScore, f32)| {
+            ScoredItem::is_reason(*share, item.score) || score.source == ExplorationOptions::NAME
+        };
+        let mut why: Vec<v1::Why> = Vec::new();
+        for (score, _) in item.contributions.iter().filter(is_reason) {
+            let reason = self.reason_to_proto(score);
+            if !why
+                .iter()
+                .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal)
+            {
+                why.push(reason);
+            }
         }
-        (CoOccurrenceSource::TAKEN_TOGETHER, None) => {
-            "people here took it along with what you liked".into()
-        }
-        (CoOccurrenceSource::SIMILAR_TEXTS, Some(name)) => {
-            format!("has something in common with {name}")
-        }
-        (CoOccurrenceSource::SIMILAR_TEXTS, None) => {
-            "has something in common with what you liked".into()
-        }
-        (_, Some(name)) if is_source(SeedItems::SESSION) => {
-            format!("because of {name} in this session")
-        }
-        (_, None) if is_source(SeedItems::SESSION) => "because of this session".into(),
-        (_, Some(name)) if is_source(SeedItems::IN_VIEW) => format!("similar to {name}"),
-        (_, None) if is_source(SeedItems::IN_VIEW) => "similar to the item in view".into(),
-        (ContentSource::PROFILE | ContentSource::SESSION | ContentSource::IN_VIEW, Some(name)) => {
-            format!("new, and has something in common with {name}")
-        }
-        (ContentSource::PROFILE, None) => {
-            "new, and has something in common with what you liked".into()
-        }
-        (ContentSource::SESSION, None) => {
-            "new, and has something in common with this session".into()
-        }
-        (ContentSource::IN_VIEW, None) => {
-            "new, and has something in common with the item in view".into()
-        }
-        (FollowedSource::NAME, _) => "from a source that you follow".into(),
-        (CategorySource::NAME, _) => "in the category in view".into(),
-        (InterestSource::NAME, _) => "matches the interests you declared".into(),
-        (PopularSource::NAME, _) => "popular with many people here".into(),
-        (ExplorationOptions::NAME, _) => "new, shown to find out whom it suits".into(),
-        (EditorialSource::NAME, _) => "chosen by the editors or new".into(),
-        (other, _) => other.replace('_', " "),
-    };
-    v1::Why {
-        signal: source_score.signal.map_or_else(|| "editorial".into(), |signal| signal.to_string()),
-        text,
-        from: from.and_then(|row| catalog.metadata(row)).map(|metadata| metadata.id.to_string()),
+        let (score, title) = (f64::from(item.score), metadata.title.clone());
+        Some(v1::RankedItem { item: metadata.id.to_string(), score, title, why })
+    }
+
+    fn reason_to_proto(&self, score: &SourceScore) -> v1::Why {
+        let fit = FitKind::from_name(score.source);
+        let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
+        let from = score
+            .explanation_item
+            .filter(|_| !is_personal || self.disclosure == HistoryDisclosure::Named);
+        let from = from.and_then(|row| self.catalog.metadata(row));
+        let mut why = v1::Why {
+            signal: score.signal.map_or_else(|| "editorial".into(), |signal| signal.to_string()),
+            from: from.map(|seed| seed.id.to_string()),
+            ..v1::Why::default()
+        };
+        (why.key, why.text) = match fit.zip(from.filter(|seed| !seed.title.trim().is_empty())) {
+            Some((fit, seed)) => {
+                let is_similarity = matches!(fit.part, BlendPart::Model | BlendPart::Vectors);
+                let kind = (is_personal && is_similarity).then(|| self.history.find_kind(&seed.id));
+                let (key, text) = sentence_with_title(fit, kind.flatten());
+                why.values.insert("title".into(), seed.title.clone());
+                (key.into(), format!("{text} {}", seed.title))
+            }
+            None => {
+                let (key, text) = sentence_without_title(score.source);
+                (key.into(), text.into())
+            }
+        };
+        why
     }
 }
 
@@ -157,26 +132,44 @@ pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> V
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_core::ids::UnixMillis;
+
     use super::*;
     use crate::catalog::ItemCatalog;
+    use crate::recommend::PastInteraction;
+    use crate::users::EventKind;
+
+    fn explain(title: &str, kind: EventKind) -> v1::Why {
+        let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };
+        let catalog = ItemCatalog::standalone(None, vec![item]);
+        let taken =
+            PastInteraction { item: "u1".parse().unwrap(), kind, weight: 1.0, at: UnixMillis(0) };
+        let history = UserHistory { behavior: vec![taken], ..UserHistory::default() };
+        let score =
+            SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };
+        let disclosure = HistoryDisclosure::Named;
+        SlateExplainer { catalog: &catalog.view(), history: &history, disclosure }
+            .reason_to_proto(&score)
+    }
 
     #[test]
     fn an_item_without_a_title_leaves_no_gap_in_a_reason() {
         for (title, expected) in [
             ("Dune", "because you liked Dune"),
-            ("", "because of what you liked"),
-            (" ", "because of what you liked"),
+            ("", "because of your history"),
+            (" ", "because of your history"),
         ] {
-            let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };
-            let catalog = ItemCatalog::standalone(None, vec![item]);
-            let score = SourceScore {
-                source: SeedItems::PROFILE[0],
-                signal: None,
-                score: 1.0,
-                explanation_item: Some(0),
-            };
-            let why = reason_to_proto(&score, &catalog.view(), HistoryDisclosure::Named);
+            let why = explain(title, EventKind::Like);
             assert_eq!((why.text.as_str(), why.from()), (expected, "u1"));
         }
+    }
+
+    #[test]
+    fn a_view_is_not_called_a_like() {
+        let why = explain("Dune", EventKind::View);
+        assert_eq!(
+            [&why.text, &why.key, &why.values["title"]],
+            ["because you viewed Dune", "you_viewed", "Dune"]
+        );
     }
 }

@@ -12,6 +12,14 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use super::{RecommendationInput, items_to_rows};
 use crate::catalog::CatalogView;
 
+/// The divisor of the catalog's size up to which requested categories count as small. If they cover at most 1/8
+/// of the catalog, their rows are passed to the index as an explicit list.
+const CATEGORY_ROWS_DIVISOR: usize = 8;
+
+/// The most rows of requested categories that are passed on as a list. More rows need no list, because a search then
+/// finds some soon.
+const CATEGORY_ROWS_MAX: usize = 50_000;
+
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
@@ -43,4 +51,19 @@ pub(super) fn build_filters(
         creator: query.filter.creator.iter().cloned().collect(),
     }));
     filters
+}
+
+/// Returns the rows of the requested categories, if they are few. Only these rows can pass the filters.
+pub(super) fn category_rows(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+) -> Option<Vec<RowId>> {
+    let categories = &request.query.filter.category;
+    let rows = || {
+        let names = categories.iter().map(String::as_str);
+        let most = (catalog.len() / CATEGORY_ROWS_DIVISOR).min(CATEGORY_ROWS_MAX);
+        catalog.rows_in_categories(names, most)
+    };
+    let rows = (!categories.is_empty()).then(rows).flatten();
+    rows.map(|rows| rows.into_iter().collect())
 }

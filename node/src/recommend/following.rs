@@ -43,7 +43,7 @@ impl FollowedSource {
         rows.sort_by_cached_key(|row| {
             catalog
                 .metadata(*row)
-                .map(|item| (Reverse(item.published.unwrap_or_default()), &item.id))
+                .map(|item| (Reverse(item.published.unwrap_or_default()), item.id.stable_hash()))
         });
         rows.dedup();
         rows.truncate(limit);

@@ -6,17 +6,15 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::RowId;
 
 use crate::catalog::CatalogView;
-
-/// The age at which an interaction counts half.
-const HALF_LIFE_MS: f64 = 180.0 * 24.0 * 3600.0 * 1000.0;
-/// The most interactions that count, newest first. Training reads as many of one user.
-const INTERACTIONS_MAX: usize = 1000;
+use crate::users::EventKind;
 
 /// An interaction with an item.
 #[derive(Clone, PartialEq)]
 pub struct PastInteraction {
     /// The item.
     pub item: ItemId,
+    /// The kind of event that it came from.
+    pub kind: EventKind,
     /// The user's opinion, -1 (disliked) to 1.
     pub weight: f32,
     /// The time of the interaction.
@@ -45,9 +43,9 @@ impl InterestProfile {
 /// A user's history. It is empty if nothing may be read. It has no `Debug`, because it is personal.
 #[derive(Clone, Default, PartialEq)]
 pub struct UserHistory {
-    /// Explicit opinions, newest last.
+    /// Explicit opinions, newest first.
     pub explicit: Vec<PastInteraction>,
-    /// Observed behavior, newest last.
+    /// Observed behavior, newest first.
     pub behavior: Vec<PastInteraction>,
     /// Items of old interactions, of which nothing else is stored.
     pub older_items: Vec<ItemId>,
@@ -67,26 +65,11 @@ impl UserHistory {
         let items = interactions.map(|interaction| &interaction.item).chain(&self.older_items);
         items.filter_map(|item| catalog.find_row(item)).collect()
     }
-}
 
-/// Returns the newest interactions as rows, with weights that decay with age. Returns at most
-/// [`INTERACTIONS_MAX`].
-pub(super) fn decayed_rows<'a>(
-    interactions: impl Iterator<Item = &'a PastInteraction>,
-    catalog: &CatalogView<'_>,
-    now: UnixMillis,
-) -> Vec<(RowId, f32)> {
-    let mut newest: Vec<&PastInteraction> = interactions.collect();
-    newest.sort_by_key(|interaction| std::cmp::Reverse(interaction.at));
-    let rows = newest.into_iter().filter_map(|interaction| {
-        let row = catalog.find_row(&interaction.item)?;
-        Some((row, interaction.weight * decay_factor(now, interaction.at)))
-    });
-    rows.take(INTERACTIONS_MAX).collect()
-}
-
-#[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation)] // an age in ms fits f64
-fn decay_factor(now: UnixMillis, at: UnixMillis) -> f32 {
-    let age = now.0.saturating_sub(at.0).max(0) as f64;
-    (-age / HALF_LIFE_MS).exp2().max(0.05) as f32
+    /// Returns the kind of event by which the user took an item. An opinion comes before an observation.
+    pub(super) fn find_kind(&self, item: &ItemId) -> Option<EventKind> {
+        let mut taken =
+            self.explicit.iter().chain(&self.behavior).filter(|taken| taken.weight > 0.0);
+        taken.find(|taken| taken.item == *item).map(|taken| taken.kind)
+    }
 }

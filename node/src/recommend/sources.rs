@@ -1,9 +1,7 @@
 //! The candidate sources that do not read a user's interactions: popularity, categories, declared interests and
 //! the editors' choice.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::{Signal, SignalSet};
@@ -55,9 +53,12 @@ fn rows_in_category<'a>(
     filter: &RowFilter<'a>,
 ) -> Box<dyn Iterator<Item = RowId> + 'a> {
     match filter.passing_rows() {
-        Some(rows) => Box::new(
-            rows.iter().copied().filter(move |row| is_in_category(catalog, *row, category)),
-        ),
+        Some(rows) => {
+            let inside = rows.iter().copied().filter(|row| is_in_category(catalog, *row, category));
+            let mut rows = Vec::from_iter(inside);
+            catalog.sort_newest_first(&mut rows);
+            Box::new(rows.into_iter())
+        }
         None => Box::new(catalog.rows_in_category(category)),
     }
 }
@@ -149,6 +150,8 @@ impl CandidateSource for CategorySource<'_> {
 pub(super) struct InterestSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) interests: &'a InterestProfile,
+    /// Whether an item in view chooses the slate.
+    pub(super) only_orders: bool,
     pub(super) popular: &'a [(ItemId, f64)],
 }
 
@@ -183,6 +186,10 @@ impl CandidateSource for InterestSource<'_> {
         signal_set(&[Signal::Explicit, Signal::Aggregate])
     }
 
+    fn only_orders(&self) -> bool {
+        self.only_orders && !self.interests.is_empty()
+    }
+
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         if self.interests.is_empty() {
             return Ok(Vec::new());
@@ -209,20 +216,20 @@ impl CandidateSource for InterestSource<'_> {
 pub(super) struct EditorialSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     /// The only rows that can pass the filters, if they are few.
-    pub(super) allowed_rows: Option<Arc<[RowId]>>,
+    pub(super) allowed_rows: Option<&'a [RowId]>,
 }
 
 impl EditorialSource<'_> {
     pub(super) const NAME: &'static str = "editorial";
+    /// The name for the items that no editor chose.
+    pub(super) const REST: &'static str = "catalog";
 
     /// Returns the rows that can pass the filters, the latest publication first.
     fn newest_rows(&self) -> Box<dyn Iterator<Item = RowId> + '_> {
-        let Some(rows) = &self.allowed_rows else { return Box::new(self.catalog.newest_rows()) };
-        let published = |row: RowId| self.catalog.metadata(row).and_then(|item| item.published);
-        let mut rows: Vec<_> =
-            rows.iter().map(|row| (Reverse(published(*row).unwrap_or_default()), *row)).collect();
-        rows.sort_unstable();
-        Box::new(rows.into_iter().map(|(_, row)| row))
+        let Some(rows) = self.allowed_rows else { return Box::new(self.catalog.newest_rows()) };
+        let mut rows = rows.to_vec();
+        self.catalog.sort_newest_first(&mut rows);
+        Box::new(rows.into_iter())
     }
 }
 
@@ -245,6 +252,11 @@ impl CandidateSource for EditorialSource<'_> {
         };
         let newest = self.newest_rows().filter(|row| !ranked(row));
         let rows = filter.select(self.catalog.editorial_rows().chain(newest));
-        Ok(score_by_rank(Self::NAME, None, rows, wanted))
+        let mut found = score_by_rank(Self::NAME, None, rows, wanted);
+        found
+            .iter_mut()
+            .filter(|(row, _)| !ranked(row))
+            .for_each(|(_, score)| score.source = Self::REST);
+        Ok(found)
     }
 }

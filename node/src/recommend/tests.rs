@@ -5,35 +5,35 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::learning::{
-    CatalogScorer, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemTexts, Matrix,
-    ScoreWeights, UserItems,
+    CatalogScorer, DomainLists, EmbeddingModel, Matrix, OrderCounts, ScoreWeights, TimedHistory,
+    UserItems,
 };
 use bailiwick_core::policy::{
     AgeBand, AlgorithmVariant, Consent, Decision, DecisionInput, PackFile, PackSet, Ratio,
-    RequestFacts, Service, Signal, decide,
+    RequestFacts, Service, Signal, SupportFloor, decide,
 };
 use bailiwick_core::ranking::{
-    CandidateFilter, CandidateSource, CategoryDistribution, ExcludedRowsFilter, ExplorationOptions,
-    ItemMetadata, LinearScorer, ObjectiveContext, RankingRequest, RankingResult, RowFilter, RowId,
-    ScoredItem, SlateConstraints, SlateObjectives, SourceScore, rank_items,
+    Blend, Blends, CandidateScorer as _, CandidateSource, CategoryDistribution, Occasion,
+    RankingResult, RowFilter, RowId, ScoredItem, SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
-use super::content::ContentSource;
-use super::following::FollowedSource;
+use super::evidence::Evidence;
+use super::fit::{FIT_KINDS, FitKind, FitSource};
 use super::history::{PastInteraction, UserHistory};
+use super::plan::RankingPlan;
+use super::seeds::SeedItems;
 use super::{
-    HistoryDisclosure, RecommendationInput, SeedSets, build_scorer, build_sources,
-    explored_to_proto, items_to_proto, recommend_items, source_weights,
+    HistoryDisclosure, RecommendationInput, explored_to_proto, items_to_proto, recommend_items,
 };
 use crate::catalog::{CatalogView, ItemCatalog};
 use crate::learning::ItemNumbering;
-use crate::models::{ModelFile, ServedModel};
-use crate::recommend::co_occurrence::CoOccurrenceSource;
-use crate::recommend::seeds::SeedItems;
+use crate::models::{ModelFile, ServedLists, ServedModel};
+use crate::users::EventKind;
 
+mod next_item;
 mod rare_items;
 
 const ITEMS: u32 = 400;
@@ -44,6 +44,10 @@ fn name(item: u32) -> ItemId {
 
 fn item(number: u32) -> v1::Item {
     v1::Item { item: name(number).to_string(), ..v1::Item::default() }
+}
+
+fn numbering() -> ItemNumbering {
+    ItemNumbering::new((0..ITEMS).map(name).collect())
 }
 
 /// Returns a model that knows all items but the last.
@@ -66,74 +70,99 @@ fn model() -> EmbeddingModel {
     })
 }
 
-/// Returns the lists of 200 users. Items 3 and 200 have the same creator, and so have 5 and the last one.
-fn lists() -> HomeNeighbors {
-    let mut people = InteractionMatrix::new(ITEMS as usize);
-    for person in 0..200_u32 {
-        let taken: Vec<u32> = (0..9).map(|at| (person * 37 + at * at * 11) % (ITEMS - 1)).collect();
-        people.push(&taken, 100).unwrap();
+/// Returns the lists of users who took these items, one after the other.
+fn lists_of(users: &[Vec<u32>]) -> ServedLists {
+    let times = Vec::from_iter((0..ITEMS.into()).map(UnixMillis));
+    let histories = Vec::from_iter(
+        users.iter().map(|items| TimedHistory { items, times: &times[..items.len()] }),
+    );
+    let lists = DomainLists::build(
+        ITEMS as usize,
+        &histories,
+        &OrderCounts::default(),
+        SupportFloor::default(),
+    );
+    ServedLists {
+        numbering: Arc::new(numbering()),
+        lists: lists.unwrap(),
+        ..ServedLists::default()
     }
-    let describe = |item| ItemMetadata {
-        creator: [(3, "Ann"), (200, "Ann"), (5, "Ben"), (ITEMS - 1, "Ben")]
-            .iter()
-            .find_map(|(of, creator)| (*of == item).then(|| (*creator).to_owned())),
-        ..ItemMetadata::new(name(item))
-    };
-    let items: Vec<_> = (0..ITEMS).map(describe).collect();
-    let texts = ItemTexts::default().with_items(items.iter().map(Some)).into_neighbors();
-    HomeNeighbors::build(&people.with_text_neighbors(Arc::new(texts)), model().score_weights())
 }
 
+/// Returns the lists of 1,200 users. A profile is ranked by taste alone, with the model's weights.
+fn lists() -> ServedLists {
+    let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
+    let mut lists = lists_of(&Vec::from_iter((0..1200).map(take)));
+    let (own, mut weights) = (model().score_weights(), [0.0; 11]);
+    weights[..4].copy_from_slice(&[own.embedding, 0.0, own.taken_together(), own.texts]);
+    lists.blends.0[Occasion::Profile as usize] = Blend { weights, stale: 1.0 };
+    lists
+}
+
+/// Returns a catalog with a model and lists. Items 3 and 200 have the same creator, and so have 5 and the last one.
 fn serving() -> ItemCatalog {
-    serving_of(item)
+    serving_of(|number| v1::Item {
+        creator: [(3, "Ann"), (200, "Ann"), (5, "Ben"), (ITEMS - 1, "Ben")]
+            .iter()
+            .find_map(|(of, creator)| (*of == number).then(|| (*creator).to_owned())),
+        ..item(number)
+    })
 }
 
 fn serving_of(item: fn(u32) -> v1::Item) -> ItemCatalog {
     let item_catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).collect());
-    let order = ItemNumbering::new((0..ITEMS).map(name).collect());
-    let served = ServedModel::from_file(vec![1], ModelFile::new(order, model())).unwrap();
-    let served = Arc::new(served);
-    item_catalog.serve_model(Some(Arc::clone(&served)));
-    item_catalog.serve_item_neighbors(&served, Arc::new(lists()));
+    serve_model(&item_catalog, 5);
+    item_catalog.serve_lists(Arc::new(lists()));
     item_catalog
 }
 
-fn liked(items: &[u32]) -> UserHistory {
-    let touch = |&item: &u32| PastInteraction { item: name(item), weight: 1.0, at: UnixMillis(0) };
-    UserHistory { explicit: items.iter().map(touch).collect(), ..UserHistory::default() }
+fn serve_model(catalog: &ItemCatalog, item_support_min: u32) {
+    let mut file = ModelFile::new(numbering(), model());
+    file.origin.item_support_min = item_support_min;
+    catalog.serve_model(Some(Arc::new(ServedModel::from_file(vec![1], file).unwrap())));
 }
 
-fn ranked(
+fn like(item: ItemId, at: i64) -> PastInteraction {
+    PastInteraction { item, kind: EventKind::Like, weight: 1.0, at: UnixMillis(at) }
+}
+
+fn liked(items: &[u32]) -> UserHistory {
+    UserHistory {
+        explicit: items.iter().map(|item| like(name(*item), 1000)).collect(),
+        ..UserHistory::default()
+    }
+}
+
+fn answer(
     catalog: &CatalogView<'_>,
     history: &UserHistory,
-    scorer: &LinearScorer,
+    asked: v1::RecommendRequest,
 ) -> RankingResult {
-    let granted = [Signal::Behavior, Signal::Explicit].into_iter().collect();
-    let request = RankingRequest {
-        granted_signals: granted,
-        limit: 20,
-        constraints: SlateConstraints::default(),
-        objectives: ObjectiveContext::default(),
-        exploration: ExplorationOptions::default(),
-    };
-    let seeds = SeedItems::from_profile(catalog, history, UnixMillis(0));
-    let [together, texts] = CoOccurrenceSource::build_both(catalog, &seeds);
-    let mut sources: Vec<Box<dyn CandidateSource>> = vec![Box::new(together), Box::new(texts)];
-    sources.extend(
-        seeds
-            .build_sources(catalog, None)
-            .into_iter()
-            .map(|near| Box::new(near) as Box<dyn CandidateSource>),
-    );
-    let filters: [Box<dyn CandidateFilter>; 1] =
-        [Box::new(ExcludedRowsFilter { reason: "seen", rows: history.seen_rows(catalog) })];
-    rank_items(&request, &sources, &filters, scorer, catalog)
+    let (decision, location) = (decided(agreeing()), "US".parse().unwrap());
+    let query = validate::validate_recommend_request(asked).unwrap();
+    let request = request(&decision, &query, &location, history, &[], 0);
+    recommend_items(&RecommendationInput { exploration_share_max: Ratio::ZERO, ..request }, catalog)
+}
+
+fn ranked(catalog: &CatalogView<'_>, history: &UserHistory) -> RankingResult {
+    answer(catalog, history, v1::RecommendRequest::default())
+}
+
+fn evidence<'a>(catalog: &'a CatalogView<'a>) -> Evidence<'a> {
+    Evidence::from_served(catalog, SupportFloor::default(), 20)
+}
+
+fn seeds_of(catalog: &CatalogView<'_>, history: &UserHistory, now: i64) -> SeedItems {
+    let interactions = history.explicit.iter().chain(&history.behavior);
+    SeedItems::from_history(Signal::Behavior, interactions, catalog, UnixMillis(now))
 }
 
 /// Returns the best of all items by their weighted scores, as `eval` computes them.
 fn judged(taken: &[u32]) -> Vec<(u32, f32)> {
-    let (model, lists) = (model(), lists());
-    let user = UserItems { taken, seen: taken, neighbors: Some(&lists) };
+    let (model, lists, catalog) = (model(), lists(), serving());
+    let catalog = catalog.view();
+    let user =
+        UserItems { taken, seen: taken, neighbors: Some((&lists.lists.taste, catalog.texts())) };
     let scores = CatalogScorer::new(&model, model.score_weights()).score_user(user);
     let mut best: Vec<(u32, f32)> = (0..).zip(scores).collect();
     best.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
@@ -148,26 +177,28 @@ fn what_is_served_scores_what_is_judged() {
     let item_catalog = serving();
     let catalog = item_catalog.view();
     for taken in [vec![3], vec![5, 80, 200], (0..300).step_by(7).collect::<Vec<u32>>()] {
-        let ranking =
-            ranked(&catalog, &liked(&taken), &build_scorer(model().score_weights(), taken.len()));
-        let shown = |item: &bailiwick_core::ranking::ScoredItem| {
-            (catalog.row_to_list_number(item.row).unwrap(), item.score)
-        };
-        let shown: Vec<(u32, f32)> = ranking.items.iter().map(shown).collect();
+        let ranking = ranked(&catalog, &liked(&taken));
+        let shown: Vec<(u32, f32)> =
+            ranking.items.iter().map(|item| (item.row, item.score)).collect();
         let expected = judged(&taken);
         assert_eq!(
             shown.iter().map(|(item, _)| item).collect::<Vec<_>>(),
             expected.iter().map(|(item, _)| item).collect::<Vec<_>>()
         );
         for ((_, shown), (_, judged)) in shown.iter().zip(&expected) {
-            assert!((shown - judged).abs() < 1e-6, "{shown} {judged}");
+            assert!((shown - judged).abs() < 2e-6, "{shown} {judged}");
         }
+        let lists = lists().lists.taste.filter;
         for item in &ranking.items {
-            assert!(
-                item.contributions[0].0.explanation_item.is_some(),
-                "what carried it is named: {item:?}"
-            );
+            let named = item.contributions.iter().find(|(score, _)| score.source == "profile");
+            let is_joined =
+                |seed: &u32| lists.neighbors_of(item.row).iter().any(|(other, _)| other == seed);
+            let seed = named.and_then(|(score, _)| score.explanation_item);
+            assert!(seed.iter().all(is_joined), "no reason names a pair below the floor: {item:?}");
         }
+        assert!(
+            ranking.items.iter().any(|item| item.contributions[0].0.explanation_item.is_some())
+        );
     }
 }
 
@@ -176,11 +207,12 @@ fn what_is_served_scores_what_is_judged() {
 fn an_item_without_vectors_is_in_the_lists() {
     let item_catalog = serving();
     let catalog = item_catalog.view();
-    let ranking = ranked(&catalog, &liked(&[ITEMS - 1]), &build_scorer(ScoreWeights::DEFAULT, 1));
+    let history = liked(&[ITEMS - 1]);
+    let ranking = ranked(&catalog, &history);
     for (disclosure, from) in
         [(HistoryDisclosure::Named, Some("0399")), (HistoryDisclosure::Hidden, None)]
     {
-        let [shown] = &items_to_proto(&ranking, &catalog, disclosure)[..] else { panic!() };
+        let shown = &items_to_proto(&ranking, &catalog, &history, disclosure)[0];
         assert_eq!((shown.item.as_str(), shown.why[0].from.as_deref()), ("0005", from));
     }
 }
@@ -190,12 +222,16 @@ fn an_item_without_vectors_is_in_the_lists() {
 fn who_is_not_known_is_told_nothing_by_the_model() {
     let item_catalog = serving();
     let catalog = item_catalog.view();
-    let stranger =
-        PastInteraction { item: "gone".parse().unwrap(), weight: 1.0, at: UnixMillis(0) };
-    let gone = UserHistory { explicit: vec![stranger], ..UserHistory::default() };
+    let gone =
+        UserHistory { explicit: vec![like("gone".parse().unwrap(), 0)], ..UserHistory::default() };
     for history in [UserHistory::default(), gone] {
-        let ranking = ranked(&catalog, &history, &build_scorer(ScoreWeights::DEFAULT, 0));
-        assert_eq!((ranking.items.len(), ranking.failures), (0, vec![]));
+        let ranking = ranked(&catalog, &history);
+        let sources = ranking
+            .items
+            .iter()
+            .flat_map(|item| &item.contributions)
+            .map(|(score, _)| score.source);
+        assert_eq!((BTreeSet::from_iter(sources), ranking.failures), (["catalog"].into(), vec![]));
     }
 }
 
@@ -210,17 +246,16 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     assert!(catalog.rows_in_categories(asked(), 39).is_none());
     let rows = catalog.rows_in_categories(asked(), 40).unwrap();
     assert_eq!(rows.len(), 40);
-    let among: Arc<[RowId]> = rows.iter().copied().collect();
-    let seeds = SeedItems::from_profile(&catalog, &liked(&[3, 80]), UnixMillis(0));
+    let among = Vec::from_iter(rows.iter().copied());
+    let (seeds, evidence) = (seeds_of(&catalog, &liked(&[3, 80]), 0), evidence(&catalog));
     let keep = |row: RowId| rows.contains(&row) && !row.is_multiple_of(3);
-    let found = |among| -> Vec<(RowId, f32)> {
-        let sources = seeds.build_sources(&catalog, among);
-        let filter = RowFilter::new(&keep);
-        let found = sources.iter().flat_map(|source| source.find_candidates(100, &filter).unwrap());
-        found.map(|(row, part)| (row, part.score)).collect()
+    let found = |among| {
+        let source =
+            FitSource::new(FitKind::from_name("profile").unwrap(), &evidence, &seeds, among, false);
+        source.find_candidates(100, &RowFilter::new(&keep)).unwrap()
     };
-    let listed = found(Some(&among));
-    assert!(listed.len() > 20);
+    let listed = found(Some(&among[..]));
+    assert!(listed.len() > 10);
     assert_eq!(listed, found(None));
 }
 
@@ -229,23 +264,14 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
 fn a_very_long_history_is_ranked_by_its_newest() {
     let item_catalog = serving();
     let catalog = item_catalog.view();
-    let touch = |at: u32| PastInteraction {
-        item: name(if at < 99_000 { 100 + at % 100 } else { at % 50 }),
-        weight: 1.0,
-        at: UnixMillis(at.into()),
-    };
+    let touch = |at: u32| like(name(if at < 99_000 { 100 + at % 100 } else { at % 50 }), at.into());
     let history =
         UserHistory { behavior: (0..100_000).map(touch).collect(), ..UserHistory::default() };
-    let seeds = SeedItems::from_profile(&catalog, &history, UnixMillis(100_000));
-    assert_eq!(seeds.rows.len(), 1000);
-    assert!(seeds.rows.iter().all(|(row, _)| catalog.row_to_model_number(*row).unwrap() < 50));
-    let ranking = ranked(&catalog, &history, &build_scorer(model().score_weights(), 1000));
+    let seeds = seeds_of(&catalog, &history, 100_000).items;
+    assert!(seeds.len() == 150 && seeds[..50].iter().all(|seed| seed.row < 50));
+    let ranking = ranked(&catalog, &history);
     assert_eq!((ranking.items.len(), ranking.failures.len()), (20, 0));
-    let seen = |item: &ScoredItem| {
-        [0..50, 100..200]
-            .iter()
-            .any(|seen| seen.contains(&catalog.row_to_list_number(item.row).unwrap()))
-    };
+    let seen = |item: &ScoredItem| [0..50, 100..200].iter().any(|seen| seen.contains(&item.row));
     assert!(!ranking.items.iter().any(seen));
 }
 
@@ -259,13 +285,14 @@ fn a_taste_is_read_where_the_history_may_be() {
     let catalog = item_catalog.view();
     let mut history = liked(&[1, 2]);
     history.explicit[1].weight = -1.0;
-    let seed_sets = SeedSets {
-        profile: SeedItems::from_profile(&catalog, &history, UnixMillis(0)),
-        session: SeedItems::from_session(&[catalog.find_row(&name(3)).unwrap()]),
-        in_view: SeedItems::from_viewed_item(None),
-    };
+    let asked = v1::RecommendRequest { session: vec![name(3).to_string()], ..Default::default() };
+    let query = validate::validate_recommend_request(asked).unwrap();
+    let (decision, location, evidence) =
+        (decided(agreeing()), "US".parse().unwrap(), evidence(&catalog));
+    let request = request(&decision, &query, &location, &history, &[], 0);
     let preferred = |signals: &[Signal]| {
-        seed_sets.preferred_categories(&catalog, signals.iter().copied().collect())
+        RankingPlan::from_request(&request, &evidence, signals.iter().copied().collect())
+            .preferred_categories()
     };
     let only = |number| {
         CategoryDistribution::from_rows(&catalog, [(catalog.find_row(&name(number)).unwrap(), 1.0)])
@@ -275,26 +302,20 @@ fn a_taste_is_read_where_the_history_may_be() {
     assert_eq!(preferred(&[Signal::Aggregate, Signal::Context]), CategoryDistribution::default());
 }
 
-/// Popularity has its full weight for an unknown user, and less weight the longer the history is.
+/// Popularity has its full weight for an unknown user, and little beside a history.
 #[test]
 fn what_stands_in_gives_way_to_what_is_known() {
-    let share = |history_len: usize| {
-        let source_score = |source, score| bailiwick_core::ranking::SourceScore {
-            source,
-            signal: None,
-            score,
-            explanation_item: None,
-        };
-        let scorer = build_scorer(ScoreWeights::DEFAULT, history_len);
-        use bailiwick_core::ranking::CandidateScorer as _;
-        (
-            scorer.contribution(&source_score("popular", 1.0)),
-            scorer.contribution(&source_score(SeedItems::PROFILE[0], 1.0)),
-        )
+    let item_catalog = serving();
+    let catalog = item_catalog.view();
+    let evidence = evidence(&catalog);
+    let weigh = |history: &UserHistory, source| {
+        let plan = RankingPlan::new(&evidence, vec![seeds_of(&catalog, history, 0)], None);
+        let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };
+        plan.build_scorer(&Blends::default()).contribution(0, &score)
     };
-    assert_eq!(share(0), (0.15, 1.0));
-    assert_eq!(share(2), (0.05, 1.0));
-    assert!(share(1000).0 < 0.001);
+    let known = liked(&[3]);
+    assert!(weigh(&liked(&[]), "popular") > 10.0 * weigh(&known, "popular"));
+    assert!(weigh(&known, "profile_next") > 10.0 * weigh(&known, "popular"));
 }
 
 /// An item that was pushed out of the profile is not shown again.
@@ -305,7 +326,7 @@ fn what_was_seen_long_ago_stays_seen() {
     let first = judged(&[3])[0].0;
     let history = UserHistory { older_items: vec![name(first)], ..liked(&[3]) };
     let seen: RowId = catalog.find_row(&name(first)).unwrap();
-    let ranking = ranked(&catalog, &history, &build_scorer(ScoreWeights::DEFAULT, 1));
+    let ranking = ranked(&catalog, &history);
     assert!(ranking.items.iter().all(|item| item.row != seen));
 }
 
@@ -355,17 +376,25 @@ fn request<'a>(
 fn every_source_has_a_weight() {
     let item_catalog = serving();
     let catalog = item_catalog.view();
-    let context = v1::RequestContext { category: Some("drama".into()), ..Default::default() };
-    let asked = v1::RecommendRequest { context: Some(context), ..Default::default() };
+    let context = v1::RequestContext {
+        category: Some("drama".into()),
+        item: Some(name(3).to_string()),
+        language: None,
+    };
+    let session = vec![name(4).to_string()];
+    let asked = v1::RecommendRequest { context: Some(context), session, ..Default::default() };
     let query = validate::validate_recommend_request(asked).unwrap();
     let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
-    let request = request(&decision, &query, &location, &history, &[], 0);
-    let weights = source_weights(ScoreWeights::DEFAULT);
-    let sources = build_sources(&request, &catalog, &SeedSets::from_request(&request, &catalog));
-    let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain([FollowedSource::NAME]));
-    assert_eq!(names.len(), weights.len());
-    for name in names {
-        assert!(weights.iter().any(|w| w.source == name && w.weight > 0.0));
+    let (request, evidence) =
+        (request(&decision, &query, &location, &history, &[], 0), evidence(&catalog));
+    let plan = RankingPlan::from_request(&request, &evidence, decision.granted_signals);
+    let (sources, scorer) =
+        (plan.build_sources(&request, &Blends::default()), plan.build_scorer(&Blends::default()));
+    let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain(["followed", "catalog"]));
+    assert_eq!(names.len(), FIT_KINDS.len() + 8);
+    for source in names {
+        let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };
+        assert!(scorer.contribution(0, &score) > 0.0, "{source}");
     }
 }
 
@@ -386,7 +415,8 @@ fn what_chance_brings_passes_every_filter() {
     let item_catalog = ItemCatalog::standalone(None, others.chain(odd).collect());
     let catalog = item_catalog.view();
     let popular: Vec<(ItemId, f64)> = (0..30).chain([34]).map(|n| (name(n), 10.0)).collect();
-    let history = UserHistory { blocked: vec![name(35)], ..liked(&[36]) };
+    let history =
+        UserHistory { blocked: vec![name(35)], older_items: vec![name(36)], ..liked(&[]) };
     let exclude = vec![name(37).to_string()];
     let asked = v1::RecommendRequest { limit: Some(10), exclude, ..Default::default() };
     let query = validate::validate_recommend_request(asked).unwrap();
@@ -398,7 +428,7 @@ fn what_chance_brings_passes_every_filter() {
         let ranking = recommend_items(&request, &catalog);
         assert_eq!((ranking.items.len(), ranking.explored_rows.len()), (10, 3));
         let logged = explored_to_proto(&ranking, &catalog);
-        let shown = items_to_proto(&ranking, &catalog, HistoryDisclosure::Named);
+        let shown = items_to_proto(&ranking, &catalog, &history, HistoryDisclosure::Named);
         for known in &logged {
             assert_eq!(shown[known.place as usize - 1].item, known.item);
             brought.insert(known.item.clone());
@@ -417,9 +447,7 @@ fn a_new_item_by_a_creator_one_liked_is_found() {
     let new = [by(ITEMS, "Ann"), by(ITEMS + 1, "Ben")];
     let item_catalog =
         ItemCatalog::standalone(None, others.chain([by(3, "Ann")]).chain(new).collect());
-    let order = ItemNumbering::new((0..ITEMS).map(name).collect());
-    let served = ServedModel::from_file(vec![1], ModelFile::new(order, model())).unwrap();
-    item_catalog.serve_model(Some(Arc::new(served)));
+    serve_model(&item_catalog, 5);
     let catalog = item_catalog.view();
     let (history, location) = (liked(&[3]), "US".parse().unwrap());
     let asked = v1::RecommendRequest { limit: Some(1000), ..Default::default() };
@@ -431,16 +459,14 @@ fn a_new_item_by_a_creator_one_liked_is_found() {
             ..request(&decision, &query, &location, history, &[], 0)
         };
         let ranking = recommend_items(&request, &catalog);
-        let of = |(part, _): &(SourceScore, f32)| part.source == ContentSource::PROFILE;
+        let of = |(part, _): &(SourceScore, f32)| part.source == "profile_texts";
         let brought = ranking.items.iter().filter(|item| item.contributions.iter().any(of));
         let from = |ranked: &ScoredItem| {
             ranked.contributions.iter().find(|why| of(why)).unwrap().0.explanation_item
         };
         let brought = brought.map(|ranked| {
-            assert_eq!(
-                ranked.contributions.iter().map(|(_, share)| share).sum::<f32>(),
-                ranked.score
-            );
+            let sum: f32 = ranked.contributions.iter().map(|(_, share)| share).sum();
+            assert!((sum - ranked.score).abs() < 1e-6);
             (ranked.row, from(ranked))
         });
         (decision.variant, brought.collect::<Vec<_>>())

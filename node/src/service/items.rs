@@ -107,7 +107,8 @@ impl CatalogService {
         change: Change,
         allowed_by: &str,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
-        let command = CatalogCommand { format: catalog::FORMAT, at_ms: 0, change: Some(change) };
+        let at_ms = self.context.now().0;
+        let command = CatalogCommand { format: catalog::FORMAT, at_ms, change: Some(change) };
         let group = self.catalog_group()?;
         let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
         let committed =

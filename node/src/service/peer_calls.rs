@@ -116,6 +116,7 @@ impl PeerServices for PeerCallHandler {
                 RpcMethod::CheckpointFile => self.learning.send_checkpoint(from, tx, rx).await,
                 RpcMethod::ModelFile => self.learning.send_model(from, tx, rx).await,
                 RpcMethod::ModelCard => self.learning.send_card(from, tx, rx).await,
+                RpcMethod::DomainLists => self.learning.send_lists(from, tx, rx).await,
                 RpcMethod::IndexFile => self.index_sync.send(tx, rx).await,
                 other => {
                     let _ = tx.fail(&unknown_method_failure("transfer method", other)).await;

@@ -29,10 +29,7 @@ use crate::recommend::{
     HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput, explored_to_proto,
     items_to_proto, main_parameters, recommend_items, unmet_constraints_to_proto,
 };
-use crate::users::UserRecord;
-
-/// The most popular items that a group releases to one ranking.
-const POPULAR_MAX: usize = 1000;
+use crate::users::{UserRecord, release_popular_items};
 
 /// The place where the stored profile was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,7 +191,7 @@ impl RecommendService {
             false => HistoryDisclosure::Hidden,
         };
         let answer = v1::RecommendResponse {
-            items: items_to_proto(&ranking, &catalog, naming),
+            items: items_to_proto(&ranking, &catalog, &history, naming),
             main_parameters: main_parameters(&ranking),
             ..v1::RecommendResponse::default()
         };
@@ -211,8 +208,10 @@ impl RecommendService {
             return Arc::new(Vec::<(ItemId, f64)>::new());
         }
         let k_min = decision.k_min();
+        let lists_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
+        let groups = self.users.shards.iter().map(|shard| &*shard.popularity);
         self.popularity_cache
-            .get_or_compute(k_min, || self.users.shards.popular_items(k_min, POPULAR_MAX))
+            .get_or_compute(k_min, lists_ms, || release_popular_items(groups, k_min))
     }
 
     fn home_edge_url(&self, home: Option<&DomainId>) -> Option<String> {

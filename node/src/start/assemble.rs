@@ -21,7 +21,7 @@ use crate::environment::Environment;
 use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
-use crate::learning::{FederatedLearning, KeyOffers, NeighborListPositions, UserShardReader};
+use crate::learning::{FederatedLearning, KeyOffers, UserShardReader};
 use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
@@ -207,6 +207,7 @@ impl StartContext<'_> {
         let rows = |household: &UserShard| UserShardReader {
             reader: household.group.reader().clone(),
             cipher: Arc::clone(&household.cipher),
+            popularity: Arc::clone(&household.popularity),
         };
         Ok(FederatedLearning {
             node: self.identity.node_id(),
@@ -226,7 +227,6 @@ impl StartContext<'_> {
             key_offers: KeyOffers::default(),
             update_counter: Arc::default(),
             settings: self.config.learning.clone(),
-            neighbor_positions: NeighborListPositions::default(),
         })
     }
 

@@ -25,7 +25,7 @@ use crate::control::NodeRecord;
 use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
 use crate::learning::{
-    coordinate_training, maintain_item_neighbors, maintain_served_model, supervise_models,
+    coordinate_training, maintain_lists, maintain_served_model, supervise_models,
 };
 use crate::operations::{agree_on_epoch, follow_key_files};
 use crate::service::{ErasureService, EventService};
@@ -82,7 +82,7 @@ impl NodeCore {
         tasks.spawn_cancellable("errands", retry_remote_erasures(Arc::clone(&services.erasures)));
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
-        tasks.spawn_cancellable("lists", maintain_item_neighbors(learning()));
+        tasks.spawn_cancellable("lists", maintain_lists(learning()));
         tasks.spawn_cancellable("checkpoints", maintain_checkpoints(learning()));
         tasks.spawn_cancellable("learning", coordinate_training(learning()));
         tasks.spawn_cancellable("reviews", supervise_models(learning()));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! service ─ CommandBuilder ──> sealed command ──> log ──> UsersMachine ──> sealed rows ──> read::read_user
-//!                                                        └──> ItemPopularity (in memory, at least k users)
+//!                                                        └──> ItemPopularity (in memory)
 //! ```
 //! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Counters name
 //! items, because they count users and name none.
@@ -22,7 +22,7 @@ pub use commands::builder::{
     CommandBuildError, CommandBuilder, CommandTime, UserErasure, check_command,
 };
 pub use machine::UsersMachine;
-pub use popular::ItemPopularity;
+pub use popular::{ItemPopularity, release_popular_items};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,

@@ -1,5 +1,6 @@
-//! The popular items of a group. They are kept in memory, and released only for at least `k_min` users.
+//! The popular items of each group, in memory. A count is released only if the whole domain has `k_min` users behind it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
@@ -16,6 +17,34 @@ use crate::crypto::DEFAULT_TENANT;
 
 /// The number of rows read at once during a reload.
 const ROWS_PER_PAGE: usize = 4096;
+/// The most popular items that are released.
+const RELEASED_ITEMS_MAX: usize = 1000;
+
+/// Returns the items that at least `k_min` users of these groups took, heaviest first. Each user is in one group only,
+/// so the groups' counts add up.
+#[must_use]
+pub fn release_popular_items<'a>(
+    groups: impl Iterator<Item = &'a ItemPopularity>,
+    k_min: u32,
+) -> Vec<(ItemId, f64)> {
+    let groups: Vec<_> = groups.map(|group| group.ranking.read()).collect();
+    // Some group has at least its even share of an item's users.
+    let share = k_min.div_ceil(u32::try_from(groups.len()).unwrap_or(u32::MAX).max(1));
+    let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * RELEASED_ITEMS_MAX));
+    let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
+    let add_up = |item: &ItemId| {
+        let counters = groups.iter().filter_map(|group| group.counters.get(item));
+        let users: u64 = counters.clone().map(|counter| u64::from(counter.user_count)).sum();
+        let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
+        (users >= k_min.into()).then(|| (item.clone(), weight))
+    };
+    let named = BTreeSet::from_iter(named.map(|(item, _)| item));
+    let mut released: Vec<(ItemId, f64)> = named.into_iter().filter_map(add_up).collect();
+    // Of equally popular items, the alphabet prefers none.
+    released.sort_by_cached_key(|(item, weight)| (Reverse(weight.to_bits()), item.stable_hash()));
+    released.truncate(RELEASED_ITEMS_MAX);
+    released
+}
 
 /// The popular items of one group.
 #[derive(Default)]
@@ -88,26 +117,26 @@ impl PopularityRanking {
     }
 
     /// Returns the first `most` items with at least `k_min` users. The search stops at the last such item.
-    fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
+    fn top_counters(
+        &self,
+        k_min: u32,
+        most: usize,
+    ) -> impl Iterator<Item = (&ItemId, &ItemCounter)> {
         // An item without users is never released.
         let k_min = k_min.max(1);
         let enough: usize = self.items_by_user_count.range(k_min..).map(|(_, size)| size).sum();
-        let counters = self.ranked.iter().filter_map(|(_, item)| {
+        let counters = self.ranked.iter().filter_map(move |(_, item)| {
             self.counters.get(item).filter(|c| c.user_count >= k_min).map(|c| (item, c))
         });
-        counters
-            .take(most.min(enough))
-            .map(|(item, c)| (item.clone(), c.weight * decayed(self.newest_day - c.day)))
-            .collect()
+        counters.take(most.min(enough))
     }
 }
 
 impl ItemPopularity {
-    /// Returns the `most` popular items with at least `k_min` distinct users, heaviest first. The weights are
-    /// as of the newest day that this group counted on.
-    #[must_use]
-    pub fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
-        self.ranking.read().top_items(k_min, most)
+    /// Returns the `most` popular items of a domain that has this group alone.
+    #[cfg(test)]
+    pub(super) fn top_items(&self, k_min: u32, most: usize) -> Vec<(ItemId, f64)> {
+        release_popular_items([self].into_iter(), k_min).into_iter().take(most).collect()
     }
 
     /// Updates the counters from the rows that a batch wrote.
@@ -190,6 +219,21 @@ mod tests {
         assert_eq!(names(&popularity.top_items(12, 10)), ["a", "b"]);
         assert_eq!(names(&popularity.top_items(12, 1)), ["a"]);
         assert!(popularity.top_items(0, 10).len() == 2 && popularity.top_items(21, 10).is_empty());
+    }
+
+    #[test]
+    fn groups_add_up() {
+        let groups = [ItemPopularity::default(), ItemPopularity::default()];
+        groups[0]
+            .apply_changes(&[batch("a", &row(18, 0, 18.0, 0)), batch("b", &row(10, 0, 10.0, 0))]);
+        groups[1]
+            .apply_changes(&[batch("a", &row(0, 2, 2.0, 30)), batch("b", &row(9, 0, 9.0, 30))]);
+        let released = release_popular_items(groups.iter(), 20);
+        assert_eq!(
+            released,
+            [("a".parse().unwrap(), 11.0)],
+            "20 buyers are enough, and 19 are not"
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Functions that read a user's rows from the local replica. Their results are pinned to the domain.
 
+mod counts;
 mod event_pages;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -14,6 +15,7 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 
+pub use self::counts::{GroupCount, GroupCounts, read_counts};
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;

@@ -51,6 +51,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         at: NOW,
         log_id: None,
         position: None,
+        order: None,
     }
 }
 

@@ -193,7 +193,7 @@ async fn a_run_taken_over_is_the_same_to_the_bit() {
     world.stop().await;
 }
 
-/// Runs start without a request. The first starts once there are items. The next starts when the catalog has changed
+/// Runs start without a request. The first starts once there are people. The next starts when the catalog has changed
 /// and an hour has passed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runs_begin_by_themselves_when_items_move() {
@@ -203,24 +203,24 @@ async fn runs_begin_by_themselves_when_items_move() {
     let phase = || world.run(any).map(|run| run.phase());
     let ended = || phase().is_some_and(|phase| phase != LearningPhase::Running);
     put_items(&world, 0..ITEMS).await;
-    until("the first run ends", ended).await;
-    assert_eq!(phase(), Some(LearningPhase::Failed), "there is nobody to learn from");
     put_people(&world).await;
-    let first = world.run(any).unwrap().run;
-
-    world.pass(Duration::from_secs(3601));
-    until("another run begins", || world.run(any).unwrap().run != first).await;
+    assert_eq!(phase(), None, "events still arrive");
+    until("the first run begins", || {
+        world.pass(Duration::from_secs(1));
+        phase().is_some()
+    })
+    .await;
     let served =
-        world.until_served("the second run's model", |s| s.active.is_some() && ended()).await;
+        world.until_served("the first run's model", |s| s.active.is_some() && ended()).await;
     assert_eq!(served.active.unwrap().items, 40);
-    let second = world.run(any).unwrap();
+    let first = world.run(any).unwrap();
 
     put_items(&world, ITEMS..ITEMS + 10).await;
     world.pass(Duration::from_secs(3601));
-    until("a third run begins", || world.run(any).unwrap().run != second.run).await;
+    until("another run begins", || world.run(any).unwrap().run != first.run).await;
     let more = |s: &v1::LearningStatus| s.active.as_ref().is_some_and(|model| model.items == 50);
-    world.until_served("the third run's model", more).await;
-    assert_eq!(world.run(any).unwrap().options, second.options, "a run like the latest");
+    world.until_served("the second run's model", more).await;
+    assert_eq!(world.run(any).unwrap().options, first.options, "a run like the latest");
     world.stop().await;
 }
 
@@ -228,8 +228,7 @@ async fn runs_begin_by_themselves_when_items_move() {
 /// counts more.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_balance_gives_a_small_domain_more() {
-    let world =
-        TestCluster::with_law(RetrainingSchedule::default(), str::to_owned, OPEN_BORDERS).await;
+    let world = TestCluster::with_law(RetrainingSchedule::NEVER, str::to_owned, OPEN_BORDERS).await;
     put_items(&world, 0..30).await;
     // All users like some of the first ten items. The large domains also like the second ten, the small one
     // the third.

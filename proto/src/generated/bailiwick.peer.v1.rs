@@ -357,6 +357,9 @@ pub struct LearnCensus {
     pub round: u32,
     #[prost(uint32, tag = "2")]
     pub attempt: u32,
+    /// True if the users of each item are counted, and not those of the domain.
+    #[prost(bool, tag = "3")]
+    pub by_item: bool,
 }
 /// Begins a round. The model follows.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
@@ -473,6 +476,92 @@ pub struct Serving {
     /// Empty if the node serves no model.
     #[prost(bytes = "vec", tag = "1")]
     pub sha256: ::prost::alloc::vec::Vec<u8>,
+    /// The run and the time of the node's lists, as in ListsStamp. A node of an earlier release sends no run.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub lists_run: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(int64, tag = "3")]
+    pub lists_ms: i64,
+}
+/// The state that a domain's lists were built from.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListsStamp {
+    /// The builder's time before it read anything.
+    #[prost(int64, tag = "1")]
+    pub built_ms: i64,
+    /// The latest run that had ended, with its model in service.
+    #[prost(bytes = "vec", tag = "2")]
+    pub run: ::prost::alloc::vec::Vec<u8>,
+    /// The log index of each users group.
+    #[prost(btree_map = "string, uint64", tag = "3")]
+    pub positions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The number of users from whom a model could learn.
+    #[prost(uint32, tag = "4")]
+    pub trainable_users: u32,
+    /// The number of their interactions.
+    #[prost(uint64, tag = "5")]
+    pub interactions: u64,
+}
+/// Asks a node of the same domain for its lists. It answers with the chunks of a SharedLists, or with none if it has
+/// the same lists.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListsRequest {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(int64, tag = "2")]
+    pub built_ms: i64,
+}
+/// The lists of a domain. They never leave it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SharedLists {
+    #[prost(message, optional, tag = "1")]
+    pub stamp: ::core::option::Option<ListsStamp>,
+    /// The items in the order of their numbers.
+    #[prost(string, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "3")]
+    pub item_support_min: u32,
+    #[prost(uint32, tag = "4")]
+    pub pair_support_min: u32,
+    #[prost(uint32, repeated, tag = "5")]
+    pub user_counts: ::prost::alloc::vec::Vec<u32>,
+    /// Each kind of list, as `ItemNeighbors::to_bytes` writes it.
+    #[prost(bytes = "vec", tag = "6")]
+    pub together: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "7")]
+    pub filter: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "8")]
+    pub next: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "9")]
+    pub adjacent: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "10")]
+    pub orders: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, repeated, tag = "11")]
+    pub trends: ::prost::alloc::vec::Vec<SharedTrend>,
+    #[prost(message, repeated, tag = "12")]
+    pub blends: ::prost::alloc::vec::Vec<SharedBlend>,
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct SharedTrend {
+    #[prost(uint32, tag = "1")]
+    pub item: u32,
+    #[prost(uint32, tag = "2")]
+    pub users: u32,
+    #[prost(float, tag = "3")]
+    pub rate: f32,
+    #[prost(float, tag = "4")]
+    pub liveliness: f32,
+    #[prost(float, tag = "5")]
+    pub novelty: f32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SharedBlend {
+    #[prost(float, repeated, tag = "1")]
+    pub weights: ::prost::alloc::vec::Vec<f32>,
+    #[prost(float, tag = "2")]
+    pub stale: f32,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

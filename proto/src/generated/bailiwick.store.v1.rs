@@ -305,6 +305,9 @@ pub struct LearningOptions {
     /// The extra weight for domains with few users, 0 to 1.
     #[prost(double, tag = "7")]
     pub balance: f64,
+    /// True if the schedule started the run, so that any other run may replace it. From log version 7 on.
+    #[prost(bool, tag = "8")]
+    pub automatic: bool,
 }
 /// Spends the privacy budget of sums that the coordinator of a run is about to request. It stays spent, whatever
 /// becomes of the sums.
@@ -629,6 +632,9 @@ pub struct ModelOrigin {
     pub terms: ::core::option::Option<StoredCircleTerms>,
     #[prost(message, optional, tag = "2")]
     pub blend: ::core::option::Option<ModelBlend>,
+    /// The fewest users behind each item of the model. 0 if that is not known, as in a model of an earlier release.
+    #[prost(uint32, tag = "3")]
+    pub item_support_min: u32,
 }
 /// The figures of a model in one domain. They are a file that only this domain's nodes get.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -849,6 +855,9 @@ pub struct ItemRow {
     /// From log version 4 on.
     #[prost(string, repeated, tag = "16")]
     pub sensitive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time of the command that first stored the item. From log version 7 on.
+    #[prost(int64, tag = "17")]
+    pub added_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsersCommand {
@@ -1017,6 +1026,27 @@ pub struct AggregateEvent {
     /// The keyed hash of user and event id. It serves to ignore repeated events.
     #[prost(bytes = "vec", tag = "4")]
     pub event_mark: ::prost::alloc::vec::Vec<u8>,
+    /// The day of the event itself, counted from 1970-01-01. From log version 7 on.
+    #[prost(uint32, tag = "5")]
+    pub day: u32,
+    /// For a purchase: the keyed hash of user and order. From log version 7 on.
+    #[prost(bytes = "vec", tag = "6")]
+    pub order_mark: ::prost::alloc::vec::Vec<u8>,
+}
+/// The purchases of one order so far, sealed under the day's salt.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OrderRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub lines: ::prost::alloc::vec::Vec<OrderLine>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderLine {
+    #[prost(string, tag = "1")]
+    pub item: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub person_mark: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRow {
@@ -1211,6 +1241,11 @@ pub struct CounterRow {
     pub weight: f64,
     #[prost(int64, tag = "7")]
     pub at_ms: i64,
+    /// The aggregate events, halved for each day between them and `recent_day`. From log version 7 on.
+    #[prost(double, tag = "8")]
+    pub recent: f64,
+    #[prost(uint32, tag = "9")]
+    pub recent_day: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaltRow {

@@ -117,7 +117,7 @@ pub struct RankedItem {
 /// A signal that led to a recommended item.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Why {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -130,6 +130,17 @@ pub struct Why {
     #[prost(string, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
+    /// The name of the sentence in `text`, for translations, such as `you_viewed`.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub key: ::prost::alloc::string::String,
+    /// The values that the sentence contains. `title` is the title of the item in `from`.
+    #[prost(btree_map = "string, string", tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub values: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -276,6 +287,10 @@ pub struct Event {
     #[prost(uint32, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u32>,
+    /// The order of a purchase. Without it, a user's purchases with the same `at` are one order. It is not stored.
+    #[prost(string, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub order: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -353,6 +368,10 @@ pub struct ImportedEvent {
     #[prost(string, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
+    /// The order of a purchase. Without it, a user's purchases with the same `at` are one order. It is not stored.
+    #[prost(string, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub order: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1306,6 +1325,30 @@ pub struct LearningStatus {
     #[prost(string, repeated, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub refused_circles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The weights with which this domain ranks, for each occasion.
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub weights: ::prost::alloc::vec::Vec<OccasionWeights>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OccasionWeights {
+    /// guest, profile, session or in_view.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub occasion: ::prost::alloc::string::String,
+    /// The weight of each kind of evidence. They sum to 1.
+    #[prost(btree_map = "string, double", tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub parts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
+    /// The share of its score that an item keeps if it is neither new nor taken lately.
+    #[prost(double, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub stale: f64,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1519,6 +1562,10 @@ pub struct LearningRun {
     #[prost(bool, tag = "17")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lacks_people: bool,
+    /// True if the schedule started the run. A run that a person starts replaces it.
+    #[prost(bool, tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub automatic: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1605,6 +1652,15 @@ pub struct NodeModel {
     #[prost(string, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub sha256: ::core::option::Option<::prost::alloc::string::String>,
+    /// The latest run that had ended when the node's lists were built. Empty if there was none. Absent if the node does not
+    /// answer, or runs an earlier release.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lists_run: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339. The node's lists and counts include all events from before this time.
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lists_at: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -46,6 +46,8 @@ pub struct CheckedEvent {
     pub log_id: Option<String>,
     /// The item's position in that response.
     pub position: Option<u32>,
+    /// The order that a purchase belongs to.
+    pub order: Option<EventId>,
 }
 
 /// One checked row of an import.
@@ -97,7 +99,8 @@ pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<Eve
 /// # Errors
 /// A [`Failure`] that names the invalid field.
 pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow> {
-    let v1::ImportedEvent { person, home, age_band, consent, id, item, kind, value, at } = row;
+    let v1::ImportedEvent { person, home, age_band, consent, id, item, kind, value, at, order } =
+        row;
     Ok(ImportRow {
         person: parse_id("person", &person)?,
         home: validate_optional(home, |text| parse_id("home", &text))?,
@@ -105,7 +108,10 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
             .unwrap_or(AgeBand::Unknown),
         consent: validate_optional(consent, |text| parse_enum("consent", &text))?
             .unwrap_or(Consent::None),
-        event: validate_event("", v1::Event { id, item, kind, value, at, ..v1::Event::default() })?,
+        event: validate_event(
+            "",
+            v1::Event { id, item, kind, value, at, order, ..v1::Event::default() },
+        )?,
     })
 }
 
@@ -123,6 +129,9 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
             validate_text(&field("log_id"), text, limits::LOG_ID_BYTES_MAX)
         })?,
         position: found.position,
+        order: validate_optional(found.order.filter(|order| !order.is_empty()), |text| {
+            parse_id(&field("order"), &text)
+        })?,
     })
 }
 

@@ -28,8 +28,11 @@ impl LogVersion {
     pub const FIFTH: Self = Self(5);
     /// Adds host names, and statements about machines: drained and removed nodes, invitations, revocations.
     pub const SIXTH: Self = Self(6);
+    /// Adds the pairs of aggregate orders, the day of aggregate events, the time at which an item was added, packs with
+    /// supports, and runs that another run replaces.
+    pub const SEVENTH: Self = Self(7);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::SIXTH;
+    pub const NEWEST: Self = Self::SEVENTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

@@ -169,14 +169,14 @@ mod tests {
 
     #[test]
     fn absent_fields_are_left_out_at_every_depth() {
-        let why = v1::Why { signal: "agg".into(), text: "popular".into(), from: None };
+        let why = v1::Why { signal: "agg".into(), text: "popular".into(), ..Default::default() };
         let item = v1::RankedItem { why: vec![why], ..v1::RankedItem::default() };
         let answer = v1::RecommendResponse { items: vec![item], ..Default::default() };
         let shown = strip_nulls(serde_json::to_value(answer).unwrap());
         assert!(shown.get("receipt").is_none() && shown.get("decision").is_none());
         assert_eq!(
             shown["items"][0]["why"][0],
-            serde_json::json!({"signal": "agg", "text": "popular"})
+            serde_json::json!({"signal": "agg", "text": "popular", "key": "", "values": {}})
         );
         assert_eq!(shown["took_ms"], 0.0);
     }

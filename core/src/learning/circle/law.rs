@@ -6,7 +6,7 @@ use jiff::civil::Date;
 
 use super::{LearningCircle, LearningCircles, PlannedNoise, WIDE_COST_MAX};
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::{PackFile, PackSet};
+use crate::policy::{LimitValues, PackFile, PackSet, Strictness as _};
 
 /// The terms of one run. They stay with its model, so that a later law can be held against them.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -127,6 +127,14 @@ impl LearningLaw<'_> {
     pub fn may_take_part(&self, terms: &CircleTerms, home: &Jurisdiction) -> bool {
         !self.is_excluded(terms, home)
             && self.can_reach_all(home, &terms.circle, terms.wide_epsilon)
+    }
+
+    /// Returns the strictest limits among the packs of a circle's domains. Their people are those who are learned from.
+    #[must_use]
+    pub fn meet_limits(&self, circle: &LearningCircle) -> LimitValues {
+        let packs = self.list_packs(circle).into_keys();
+        let laws = packs.map(|pack| self.packs.resolve_law(&pack, &pack, self.day));
+        laws.fold(LimitValues::default(), |limits, law| limits.meet(&law.policy.limits))
     }
 
     fn join_by_name(&self, domains: &BTreeSet<DomainId>) -> Vec<CircleTerms> {

@@ -72,19 +72,19 @@ pub struct GroupComparison {
     pub clear_loss: f64,
 }
 
-/// Returns the results of all users, and then of each group. Sets of fewer than [`GROUP_USERS_MIN`] are left out, and
+/// Returns the results of all users, and then of each group. Sets of fewer than `users_min` are left out, and
 /// so are groups that lack only so few: the difference to `all` would show them.
 #[must_use]
-pub fn compare_by_group(users: &[UserComparison]) -> Vec<GroupComparison> {
+pub fn compare_by_group(users: &[UserComparison], users_min: usize) -> Vec<GroupComparison> {
     let mut groups: BTreeMap<&str, Vec<&UserComparison>> = BTreeMap::new();
     for user in users {
         user.groups.iter().for_each(|group| groups.entry(group).or_default().push(user));
     }
-    groups.retain(|_, members| members.len() + GROUP_USERS_MIN <= users.len());
+    groups.retain(|_, members| members.len() + users_min <= users.len());
     let all = compare_group("all", &users.iter().collect::<Vec<_>>(), ERRORS_FOR_ALL);
     let groups =
         groups.iter().map(|(group, members)| compare_group(group, members, ERRORS_FOR_GROUP));
-    std::iter::once(all).chain(groups).filter(|group| group.users >= GROUP_USERS_MIN).collect()
+    std::iter::once(all).chain(groups).filter(|group| group.users >= users_min).collect()
 }
 
 fn compare_group(group: &str, users: &[&UserComparison], errors_min: f64) -> GroupComparison {

@@ -49,14 +49,7 @@ impl ProbeSampler {
         let count = interactions.unwrap_or_default().max(1) as f64;
         let share =
             ((count * PROBE_SHARE).clamp(PROBES_MIN, PROBES_MAX) / count).min(PROBE_SHARE_MAX);
-        let draw = |item: &ItemId| {
-            item.as_str()
-                .bytes()
-                .map(u64::from)
-                .fold(CounterRng::new(0), CounterRng::derive_stream)
-                .draw_u64(0)
-        };
-        Self { share, item_draws: items.iter().map(draw).collect() }
+        Self { share, item_draws: items.iter().map(ItemId::stable_hash).collect() }
     }
 
     /// Hides the probes among the items of the user with this tag.

@@ -21,7 +21,7 @@ fn users(group: &str, count: usize, factor: f64, seed: u64) -> Vec<UserCompariso
 #[test]
 fn a_small_group_that_loses_is_found_although_all_users_gain() {
     let all = [users("de", 900, 1.1, 1), users("mt", 60, 0.7, 2), users("la", 19, 0.1, 3)].concat();
-    let found = compare_by_group(&all);
+    let found = compare_by_group(&all, 20);
     let losses: Vec<_> = found
         .iter()
         .map(|group| (group.group.as_str(), (group.clear_loss * 10.0).round()))
@@ -31,17 +31,18 @@ fn a_small_group_that_loses_is_found_although_all_users_gain() {
 
 #[test]
 fn chance_seldom_holds_a_model_that_is_as_good() {
-    let held =
-        (0..400).filter(|seed| compare_by_group(&users("de", 30, 1.0, *seed))[0].clear_loss > 0.0);
+    let held = (0..400)
+        .filter(|seed| compare_by_group(&users("de", 30, 1.0, *seed), 20)[0].clear_loss > 0.0);
     assert!((1..20).contains(&held.count()));
 }
 
 #[test]
 fn no_figure_rests_on_a_few_users_or_lacks_only_a_few() {
-    assert_eq!(compare_by_group(&[]), []);
-    assert_eq!(compare_by_group(&users("de", 19, 0.1, 1)), []);
+    assert_eq!(compare_by_group(&[], 20), []);
+    assert_eq!(compare_by_group(&users("de", 19, 0.1, 1), 20), []);
+    assert_eq!(compare_by_group(&users("de", 49, 0.1, 1), 50), [], "a pack raises k_min");
     assert_eq!(
-        compare_by_group(&[users("de", 50, 1.0, 1), users("mt", 1, 1.0, 2)].concat()).len(),
+        compare_by_group(&[users("de", 50, 1.0, 1), users("mt", 1, 1.0, 2)].concat(), 20).len(),
         1
     );
 }

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{RESCORED_ITEMS_MAX, top_items};
 use crate::learning::math::products::RowProducts;
-use crate::learning::{
-    CoOccurrenceScores, EmbeddingModel, HomeNeighbors, ScoreWeights, SimilarityScorer,
-};
+use crate::learning::{EmbeddingModel, HomeNeighbors, ScoreWeights, SimilarityScorer, TextIndex};
 
 /// The items of one user.
 #[derive(Clone, Copy)]
@@ -15,8 +13,8 @@ pub struct UserItems<'a> {
     pub taken: &'a [u32],
     /// The items that must not be shown.
     pub seen: &'a [u32],
-    /// The lists of the user's home domain. Without them only the vectors count.
-    pub neighbors: Option<&'a HomeNeighbors>,
+    /// The lists of the user's home domain, and the items' texts. Without them only the vectors count.
+    pub neighbors: Option<(&'a HomeNeighbors, &'a TextIndex)>,
 }
 
 impl UserItems<'_> {
@@ -80,16 +78,17 @@ impl<'a> CatalogScorer<'a> {
             is_hidden.get_mut(item as usize).into_iter().for_each(|hidden| *hidden = true);
         }
         let shown = |item: u32| is_hidden.get(item as usize) == Some(&false);
-        let lists = user.neighbors.map(|lists| {
-            let together = lists.score_taken_together(self.weights, user.newest_first(), shown);
-            let texts = CoOccurrenceScores::from_history(&lists.texts, user.newest_first(), shown);
-            [(together, self.weights.taken_together()), (texts, self.weights.texts)]
+        let lists = user.neighbors.map(|(lists, texts)| {
+            let together = lists.score_taken_together(self.weights, user.newest_first(), 0, shown);
+            (together, texts.score_history(user.newest_first(), RESCORED_ITEMS_MAX, shown))
         });
         let mut scores = vec![0.0; is_hidden.len()];
         if let Some((scorer, products)) = vectors {
             let factor = self.weights.embedding * scorer.score_factor();
             scores.iter_mut().zip(products).for_each(|(s, product)| *s = factor * product.max(0.0));
-            let listed = lists.iter().flatten().flat_map(|(l, _)| l.top_items(RESCORED_ITEMS_MAX));
+            let listed = lists.iter().flat_map(|(together, texts)| {
+                [&together.top_items(RESCORED_ITEMS_MAX, shown), texts.top_items()].concat()
+            });
             let best = top_items(products, RESCORED_ITEMS_MAX, shown).into_iter().chain(listed);
             for item in best.map(|(item, _)| item).collect::<BTreeSet<u32>>() {
                 if let Some(score) = scores.get_mut(item as usize) {
@@ -97,9 +96,15 @@ impl<'a> CatalogScorer<'a> {
                 }
             }
         }
-        for (list, weight) in lists.iter().flatten() {
-            for (item, value) in list.scores() {
+        if let Some((together, texts)) = &lists {
+            let weight = self.weights.taken_together();
+            for (item, value) in together.scores() {
                 scores.get_mut(item as usize).into_iter().for_each(|s| *s += weight * value);
+            }
+            for (item, score) in
+                (0..).zip(&mut scores).take_while(|_| !texts.top_items().is_empty())
+            {
+                *score += self.weights.texts * texts.score(item);
             }
         }
         let hidden = scores.iter_mut().zip(&is_hidden).filter(|(_, hidden)| **hidden);

@@ -2,15 +2,11 @@
 //!
 //! A cluster scores the candidates that the index and the neighbor lists bring. An evaluation scores every item. Both
 //! use these weights, [`SimilarityScorer`](super::SimilarityScorer) and
-//! [`CoOccurrenceScores`](super::CoOccurrenceScores). So an evaluation measures what users get.
+//! [`NeighborScores`](super::NeighborScores). So an evaluation measures what users get.
 
 pub(crate) mod catalog;
-pub(crate) mod co_occurrence;
-pub(crate) mod home_neighbors;
-pub(crate) mod item_knn;
 pub(crate) mod model;
 pub(crate) mod similarity;
-pub(crate) mod texts;
 
 /// The largest weight allowed.
 const WEIGHT_MAX: f32 = 100.0;
@@ -71,27 +67,40 @@ impl Default for ScoreWeights {
 
 /// Returns the `most` items with the highest scores, best first. Of two equal ones, the lower number wins.
 pub(crate) fn select_best(mut scored: Vec<(u32, f32)>, most: usize) -> Vec<(u32, f32)> {
-    let better = |a: &(u32, f32), b: &(u32, f32)| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0));
     if scored.len() > most {
-        scored.select_nth_unstable_by(most, better);
+        scored.select_nth_unstable_by(most, compare_scored);
         scored.truncate(most);
     }
-    scored.sort_unstable_by(better);
+    scored.sort_unstable_by(compare_scored);
     scored
 }
 
 /// Returns the `most` best items of a whole catalog that may be shown, best first.
 pub fn top_items(scores: &[f32], most: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
+    select_shown((0..).zip(scores.iter().copied()), most, shown)
+}
+
+/// Returns the `most` best items that may be shown, best first. It asks `shown` about few of them.
+pub(crate) fn select_shown(
+    scores: impl Iterator<Item = (u32, f32)>,
+    most: usize,
+    shown: impl Fn(u32) -> bool,
+) -> Vec<(u32, f32)> {
     let (mut best, mut least) = (Vec::new(), f32::NEG_INFINITY);
-    for (item, &score) in (0..).zip(scores) {
+    for (item, score) in scores {
         if score > least && shown(item) {
             best.push((item, score));
             // From here on, nearly all items fail the first comparison.
-            if best.len() / 4 > most {
-                best = select_best(best, most);
-                least = best.last().map_or(f32::INFINITY, |(_, score)| *score);
+            if best.len() / 2 > most {
+                let (_, &mut (_, next), _) = best.select_nth_unstable_by(most, compare_scored);
+                best.truncate(most);
+                least = next;
             }
         }
     }
     select_best(best, most)
+}
+
+fn compare_scored(a: &(u32, f32), b: &(u32, f32)) -> std::cmp::Ordering {
+    b.1.total_cmp(&a.1).then(a.0.cmp(&b.0))
 }

@@ -7,8 +7,8 @@ use super::weight_search::{CO_OCCURRENCE_WEIGHTS, FILTER_WEIGHTS, TEXT_WEIGHTS};
 use crate::learning::math::products::RowProducts;
 use crate::learning::scoring::similarity::{NEAREST_WEIGHT, mean_spectral_target, score_unit};
 use crate::learning::{
-    CatalogScorer, CoOccurrenceScores, DomainUpdate, EmbeddingModel, HistorySplit, HoldoutSplit,
-    HomeNeighbors, InteractionMatrix, ScoreWeights, SimilarityScorer, SpectralDecay, WeightGrid,
+    CatalogScorer, DomainUpdate, EmbeddingModel, HistorySplit, HoldoutSplit, HomeNeighbors,
+    InteractionMatrix, NeighborScores, SimilarityScorer, SpectralDecay, TextIndex, WeightGrid,
     top_items,
 };
 use crate::math::dot;
@@ -37,7 +37,7 @@ pub(crate) fn evaluate_weights(
     if users.is_empty() {
         return update;
     }
-    let trial = WeightTrial::new(model, &holdout.training_part(people));
+    let trial = WeightTrial::new(model, &holdout.training_part(people), people.texts());
     for batch in users.chunks(CatalogScorer::BATCH_USERS) {
         for [ndcgs, recalls] in trial.evaluate_users(batch) {
             update.add_target(0, &ndcgs, 1.0);
@@ -52,6 +52,7 @@ pub(crate) fn evaluate_weights(
 struct WeightTrial<'a> {
     model: &'a EmbeddingModel,
     neighbors: HomeNeighbors,
+    texts: &'a TextIndex,
     /// The target vectors of the contrastive part, and those of the spectral part with the default decay.
     targets: [RowProducts; 2],
 }
@@ -71,11 +72,11 @@ fn newest_first(user: &HistorySplit) -> impl Iterator<Item = (u32, f32)> + Clone
 }
 
 impl<'a> WeightTrial<'a> {
-    fn new(model: &'a EmbeddingModel, users: &InteractionMatrix) -> Self {
+    fn new(model: &'a EmbeddingModel, users: &InteractionMatrix, texts: &'a TextIndex) -> Self {
         let [first, second] = model.target_vectors().split_columns(model.contrastive_dimensions());
         let factors = SpectralDecay::DEFAULT.factors(second.shape().1);
         let targets = [first, second.scale_columns(&factors)].map(|part| RowProducts::new(&part));
-        Self { model, neighbors: HomeNeighbors::build(users, ScoreWeights::DEFAULT), targets }
+        Self { model, neighbors: HomeNeighbors::build(users), texts, targets }
     }
 
     /// Returns each user's NDCG@20 and Recall@20 at every grid point.
@@ -103,11 +104,13 @@ impl<'a> WeightTrial<'a> {
         products: [&[f32]; 2],
     ) -> [Vec<f32>; 2] {
         let shown = |item: u32| user.known.binary_search(&item).is_err();
-        let HomeNeighbors { together, filter, texts } = &self.neighbors;
-        let lists = [together, filter, &**texts]
-            .map(|lists| CoOccurrenceScores::from_history(lists, newest_first(user), shown));
+        let [together, filter] = [&self.neighbors.together, &self.neighbors.filter]
+            .map(|lists| NeighborScores::from_history(lists, newest_first(user), 0, shown));
+        let texts = self.texts.score_history(newest_first(user), 2 * CANDIDATES_PER_PART, shown);
         let near = products.iter().flat_map(|part| top_items(part, CANDIDATES_PER_PART, shown));
-        let listed = lists.iter().flat_map(|list| list.top_items(CANDIDATES_PER_PART));
+        let listed = [&together, &filter].map(|list| list.top_items(CANDIDATES_PER_PART, shown));
+        let kin = texts.top_items().iter().take(CANDIDATES_PER_PART).copied();
+        let listed = listed.into_iter().flatten().chain(kin);
         let candidates: BTreeSet<u32> = near.chain(listed).map(|(item, _)| item).collect();
         let candidates = Vec::from_iter(candidates);
         let hits: Vec<usize> =
@@ -124,7 +127,11 @@ impl<'a> WeightTrial<'a> {
                 scorer.as_ref().map_or(0.0, |s| s.nearest_similarity(item))
             }),
             spectral: self.score_decays(user, spectral_query, &candidates),
-            lists: lists.each_ref().map(|list| of_candidates(&|item| list.score(item))),
+            lists: [
+                of_candidates(&|item| together.score(item)),
+                of_candidates(&|item| filter.score(item)),
+                of_candidates(&|item| texts.score(item)),
+            ],
         };
         dispatch(GridKernel { terms: &terms, hits: &hits, hidden_count: user.hidden.len() })
     }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::learning::{ItemNeighbors, LearningError};
+use crate::learning::{LearningError, TextIndex};
+use crate::policy::SupportFloor;
 
 /// The users of one domain and the items they took, as compressed rows with one row per user. It never leaves home.
 #[derive(Clone)]
@@ -13,7 +14,8 @@ pub struct InteractionMatrix {
     tags: Vec<u64>,
     /// Empty if all users weigh 1.
     weights: Vec<f32>,
-    text_neighbors: Arc<ItemNeighbors>,
+    texts: Arc<TextIndex>,
+    support_floor: SupportFloor,
 }
 
 impl std::fmt::Debug for InteractionMatrix {
@@ -31,8 +33,8 @@ impl InteractionMatrix {
     /// Creates a matrix without users, for a catalog of `items`.
     #[must_use]
     pub fn new(items: usize) -> Self {
-        let (taken, tags, weights, text_neighbors) = Default::default();
-        Self { items, starts: vec![0], taken, tags, weights, text_neighbors }
+        let (taken, tags, weights, texts, support_floor) = Default::default();
+        Self { items, starts: vec![0], taken, tags, weights, texts, support_floor }
     }
 
     /// Adds one user by the indices of their items, oldest first. An item counts once. Only the newest `most` items
@@ -74,7 +76,8 @@ impl InteractionMatrix {
         let mut kept = Self {
             tags: self.tags.clone(),
             weights: self.weights.clone(),
-            text_neighbors: self.text_neighbors(),
+            texts: Arc::clone(&self.texts),
+            support_floor: self.support_floor,
             ..Self::new(self.items)
         };
         for (tag, taken) in self.tagged_rows() {
@@ -82,6 +85,22 @@ impl InteractionMatrix {
             kept.starts.push(kept.taken.len());
         }
         kept
+    }
+
+    /// Returns the same users with only the items that `keep` accepts.
+    #[must_use]
+    pub fn retain_items(&self, keep: impl Fn(u32) -> bool) -> Self {
+        self.filter_items(|_, taken| taken.iter().copied().filter(|item| keep(*item)).collect())
+    }
+
+    /// Returns the number of users of each item.
+    #[must_use]
+    pub fn count_item_users(&self) -> Vec<u32> {
+        let mut counts = vec![0; self.items];
+        for &item in &self.taken {
+            counts.get_mut(item as usize).into_iter().for_each(|count| *count += 1);
+        }
+        counts
     }
 
     /// The items of one user, ascending. Empty outside the matrix.
@@ -100,14 +119,24 @@ impl InteractionMatrix {
         Self { weights, ..self }
     }
 
-    /// Sets which of the items have similar texts.
+    /// Sets the texts of the items.
     #[must_use]
-    pub fn with_text_neighbors(self, text_neighbors: Arc<ItemNeighbors>) -> Self {
-        Self { text_neighbors, ..self }
+    pub fn with_texts(self, texts: Arc<TextIndex>) -> Self {
+        Self { texts, ..self }
     }
 
-    pub(crate) fn text_neighbors(&self) -> Arc<ItemNeighbors> {
-        Arc::clone(&self.text_neighbors)
+    pub(crate) fn texts(&self) -> &TextIndex {
+        &self.texts
+    }
+
+    /// Sets the floor of the lists that are built from these users. Without this, the built-in floor holds.
+    #[must_use]
+    pub fn with_support_floor(self, support_floor: SupportFloor) -> Self {
+        Self { support_floor, ..self }
+    }
+
+    pub(crate) fn support_floor(&self) -> SupportFloor {
+        self.support_floor
     }
 
     /// The weight of one user in training.

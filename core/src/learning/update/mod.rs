@@ -5,6 +5,7 @@ pub(crate) mod interactions;
 pub(crate) mod population;
 pub(crate) mod privacy;
 pub(crate) mod quantized;
+pub(crate) mod support;
 #[cfg(test)]
 mod tests;
 

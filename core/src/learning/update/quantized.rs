@@ -37,7 +37,7 @@ impl Default for QuantizationStep {
 }
 
 impl QuantizationStep {
-    const COARSEST: Self = Self(4);
+    pub(crate) const COARSEST: Self = Self(4);
     /// The finest step that follows from a sum. It leaves room for a few examples of one item, whatever the sum was.
     const FINEST: Self = Self(28);
     /// Bits of room for growth. Values may be 8 times as large as the largest of the last sum.

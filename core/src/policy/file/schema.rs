@@ -41,6 +41,8 @@ pub const PACK_FIELDS: &[(&str, &str)] = &[
     ("limits.events_days", "most days that events are kept"),
     ("limits.log_days", "days that the decision log is kept"),
     ("limits.k_min", "fewest people behind a count"),
+    ("limits.item_support_min", "fewest people who took an item that is learned from"),
+    ("limits.pair_support_min", "fewest people who took two items that a list joins"),
     ("limits.dp_epsilon_max", "largest privacy budget of learned models"),
     ("limits.cite", "the law behind it"),
     ("limits.status", "firm, or differs where lawyers disagree"),

@@ -188,6 +188,12 @@ fn describe_limits(values: &LimitValues) -> String {
         LimitKind::EventsDays => format!("Events are kept for at most {number} days."),
         LimitKind::LogDays => format!("The decision log is kept for {number} days."),
         LimitKind::KMin => format!("A count needs at least {number} people."),
+        LimitKind::ItemSupportMin => {
+            format!("An item is learned from once {number} people took it.")
+        }
+        LimitKind::PairSupportMin => {
+            format!("A list joins two items once {number} people took both.")
+        }
     });
     let budget = values
         .dp_epsilon_max

@@ -178,7 +178,7 @@ impl EvalReport {
         learn: TrainingCost,
         metrics: EvalMetrics,
     ) -> Self {
-        let path = args.path.display().to_string();
+        let path = args.path.iter().map(|path| path.display().to_string()).collect();
         let (central, sweep, privacy) = (args.central, None, None);
         let EvalMetrics { variants, domains, groups, against } = metrics;
         Self {

@@ -21,6 +21,11 @@ pub(crate) fn is_training(run: &LearningRun) -> bool {
     is_running(run) && run.candidate.is_none()
 }
 
+/// Returns whether the schedule started a run. A run that a person starts replaces it.
+pub(crate) fn is_automatic(run: &LearningRun) -> bool {
+    run.options.unwrap_or_default().automatic
+}
+
 pub(super) fn start_run(
     state: &mut DomainLearning,
     start: &StartLearning,
@@ -33,6 +38,7 @@ pub(super) fn start_run(
     match &state.run {
         // The same run was proposed twice.
         Some(latest) if latest.run == start.run => return Ok(()),
+        Some(latest) if is_automatic(latest) && !start.options.unwrap_or_default().automatic => {}
         Some(latest) if is_training(latest) => return Err("a run of learning is under way".into()),
         _ => {}
     }

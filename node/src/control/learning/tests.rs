@@ -99,3 +99,26 @@ fn each_domain_adopts_a_model_itself_and_a_rollback_holds_for_the_circle() {
     assert!(!domains.is_accepted("eu/a", &back) && domains.is_accepted("us/a", &back));
     assert_eq!(domains.list_active(), [None, Some(1), Some(1)]);
 }
+
+#[test]
+fn a_person_s_run_replaces_an_automatic_one_and_no_other() {
+    let automatic = |run| match start(run, "eu") {
+        Action::Start(mut start) => {
+            start.options.get_or_insert_default().automatic = true;
+            Action::Start(start)
+        }
+        other => other,
+    };
+    let mut domains = ThreeDomains::new();
+    let accepted = [
+        automatic(1),
+        claim(1, 0),
+        automatic(2),
+        start(3, "eu"),
+        finish(1),
+        automatic(4),
+        start(5, "eu"),
+    ]
+    .map(|action| domains.is_accepted("eu/a", &action));
+    assert_eq!(accepted, [true, true, false, true, false, false, false]);
+}

@@ -54,7 +54,10 @@ impl FederatedLearning {
         let ModelOffer { run, sha256, length, .. } = offer;
         let checkpoint = TrainingCheckpoint { sha256, length, done: 0 };
         let content = checkpoint_blob_id(&checkpoint).map_err(Failure::broken)?;
-        let answer = RpcReply::exported(&Serving { sha256: checkpoint.sha256.clone() });
+        let answer = RpcReply::exported(&Serving {
+            sha256: checkpoint.sha256.clone(),
+            ..Serving::default()
+        });
         // The checkpoint is pending before it arrives, so that it is not removed before it is named.
         self.checkpoints.set_pending(PendingCheckpoint { run, checkpoint, write_time: None });
         let blob_store = self.checkpoints.blob_store();

@@ -21,7 +21,7 @@ use crate::blobs::open_bulk_stream;
 use crate::learning::learner::{FederatedLearning, SESSION_FORMAT};
 use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{UpdateAssembler, holdout_to_proto, task_to_proto};
-use crate::learning::{ItemNumbering, MaskedUpdate, RoundAttempt};
+use crate::learning::{Census, ItemNumbering, MaskedUpdate, RoundAttempt};
 
 /// Time that a participant has to read its users, or to compute a round.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
@@ -119,18 +119,24 @@ impl ParticipantClient {
         agreed.map_err(|failure| self.to_participant_error(failure))
     }
 
-    /// Requests the participant's number of users and interactions, masked.
-    pub(crate) async fn request_population(
+    /// Requests the participant's counts in a run of `items`, masked.
+    pub(crate) async fn request_census(
         &mut self,
         at: RoundAttempt,
+        census: Census,
+        items: usize,
     ) -> Result<MaskedUpdate, ParticipantError> {
         let reply = async {
             match &mut self.link {
-                ParticipantLink::Local(participant) => participant.compute_population(at),
+                ParticipantLink::Local(participant) => participant.take_census(at, census),
                 ParticipantLink::Remote { tx, rx } => {
-                    let request = LearnCensus { round: at.round, attempt: at.attempt };
+                    let request = LearnCensus {
+                        round: at.round,
+                        attempt: at.attempt,
+                        by_item: census == Census::ItemUsers,
+                    };
                     send_request(tx, Ask::Census(request)).await?;
-                    let expected = ((0, 1), Default::default());
+                    let expected = (census.shape(items), census.quantization_steps());
                     receive_update(rx, &self.domain, at, expected).await
                 }
             }

@@ -14,7 +14,7 @@ use super::participant_client::{ParticipantClient, RoundWork, SessionSetup};
 use super::session::SessionError;
 use crate::learning::wire::model_to_chunks;
 use crate::learning::{
-    FederatedLearning, MaskedUpdate, PrivacyTerms, RoundAttempt, SecureAggregator,
+    Census, FederatedLearning, MaskedUpdate, PrivacyTerms, RoundAttempt, SecureAggregator,
     TrainingDataError,
 };
 
@@ -62,18 +62,27 @@ impl SessionParties {
         Ok(Self::Masked { clients, domains: participants.keys().cloned().collect() })
     }
 
-    pub(super) async fn sum_population(
+    pub(super) async fn sum_census(
         &mut self,
         at: RoundAttempt,
+        census: Census,
+        items: usize,
     ) -> Result<DomainUpdate, SessionError> {
         match self {
-            Self::Home { users, terms } => Ok(terms.noisy_population(users)?),
+            Self::Home { users, terms } => Ok(terms.take_census(users, census)?),
             Self::Masked { clients, domains } => {
-                let updates =
-                    try_join_all(clients.iter_mut().map(|client| client.request_population(at)))
-                        .await?;
-                Ok(aggregate_updates(at, domains, (0, 1), Default::default(), updates)?
-                    .dequantize()?)
+                let updates = try_join_all(
+                    clients.iter_mut().map(|client| client.request_census(at, census, items)),
+                )
+                .await?;
+                Ok(aggregate_updates(
+                    at,
+                    domains,
+                    census.shape(items),
+                    census.quantization_steps(),
+                    updates,
+                )?
+                .dequantize()?)
             }
         }
     }

@@ -12,6 +12,7 @@ use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_core::learning::{
     CircleTerms, ScoreWeights, TrainingOptions, TrainingRun, WeightSearchResult,
 };
+use bailiwick_core::policy::SupportFloor;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{
@@ -28,6 +29,7 @@ use crate::learning::coordinator::privacy_budget::BudgetTracker;
 use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
 use crate::learning::{ItemNumbering, training_options};
 use crate::models::ModelFile;
+use crate::users::read::read_counts;
 
 /// Time between two sessions of a run.
 const SESSION_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -60,6 +62,8 @@ pub(crate) struct RunCoordinator {
     pub(crate) terms: CircleTerms,
     pub(crate) options: TrainingOptions,
     pub(crate) numbering: Arc<ItemNumbering>,
+    /// The floor that the numbered items are known to reach. `None` until their users are counted.
+    pub(crate) item_support_min: Option<u32>,
     pub(crate) user_count: u64,
     pub(crate) training: Option<TrainingRun>,
     /// Failures of each domain since the last finished round.
@@ -87,6 +91,8 @@ impl RunCoordinator {
             run: LearningRun { done: 0, ..run },
             options,
             numbering: Arc::default(),
+            // Noise hides a user better than any floor.
+            item_support_min: options.budget.map(|_| u32::MAX),
             user_count: 0,
             training: None,
             failures: BTreeMap::new(),
@@ -110,11 +116,7 @@ impl RunCoordinator {
                 }
                 Err(SessionError::TooFewPeople) => {
                     self.run.lacks_people = true;
-                    let (circle, least) = (&self.terms.circle, self.options.people_min);
-                    let words = format!(
-                        "{circle} has fewer than {least} people with two items to learn from; record or import more events"
-                    );
-                    return Err(Failure::new(ErrorKind::Unavailable, words));
+                    return Err(Failure::new(ErrorKind::Unavailable, self.describe_lack()));
                 }
                 Err(SessionError::ParticipantLost(lost)) => {
                     self.handle_lost_participant(lost).await?
@@ -122,6 +124,21 @@ impl RunCoordinator {
             }
         }
         self.publish_model().await
+    }
+
+    /// Says what a circle with too few people lacks. A run's record keeps 200 characters.
+    fn describe_lack(&self) -> String {
+        let (circle, least) = (&self.terms.circle, self.options.people_min);
+        let groups =
+            self.learning.shard_readers.iter().filter_map(|group| read_counts(&group.reader).ok());
+        let has_unlinked_events =
+            groups.flat_map(|group| group.items).any(|(_, count)| count.unlinked_users > 0);
+        let floor = self.learning.domain_limits().support_floor().item_min;
+        let mend = match has_unlinked_events {
+            true => "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into(),
+            false => format!("an item needs {floor} adults; record or import more events"),
+        };
+        format!("{circle} has fewer than {least} people with two items to learn from: {mend}")
     }
 
     /// Resumes at the last coordinator's checkpoint. Returns false if there is none, or if it can't be used.
@@ -137,6 +154,13 @@ impl RunCoordinator {
             };
         self.run.done = training.progress().0;
         self.last_checkpoint_round = self.run.done;
+        // A checkpoint of an earlier release has all items.
+        let has_floor = numbering.len() < self.run.items as usize;
+        self.item_support_min.get_or_insert(if has_floor {
+            SupportFloor::default().item_min
+        } else {
+            0
+        });
         self.user_count = training.population().people;
         (self.numbering, self.training) = (Arc::new(numbering), Some(training));
         tracing::info!(done = self.run.done, "the run resumes at its checkpoint");
@@ -205,7 +229,7 @@ impl RunCoordinator {
     async fn publish_model(&mut self) -> Result<(), Failure> {
         let Some(training) = self.training.take() else { return Ok(()) };
         let manifest = ModelManifest {
-            items: count_to_u32(self.numbering.len()),
+            items: self.run.items,
             learned_ms: (self.learning.clock)().0,
             people: self.user_count,
             rounds: self.options.rounds,
@@ -215,10 +239,14 @@ impl RunCoordinator {
             ..ModelManifest::default()
         };
         let numbering = Arc::clone(&self.numbering);
+        // The items reached the floor with the users of all domains.
+        let is_whole = self.options.budget.is_some()
+            || self.run.domains.len() == self.terms.circle.domains().len();
+        let item_support_min = self.item_support_min.filter(|_| is_whole).unwrap_or_default();
         let written = self.learning.run_blocking(move |learning| {
             let (search_result, model) = (training.weight_search_result(), training.into_model());
             let blend = Some(weights_to_proto(model.score_weights(), search_result));
-            let origin = ModelOrigin { terms: manifest.terms.clone(), blend };
+            let origin = ModelOrigin { terms: manifest.terms.clone(), blend, item_support_min };
             let dimensions = count_to_u32(model.dimensions());
             let file = ModelFile { origin, ..ModelFile::new((*numbering).clone(), model) };
             let bytes = file.with_index().map_err(Failure::broken)?.encode();

@@ -8,17 +8,19 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_core::learning::{LearningError, PopulationStats, PrivacyBudget, TrainingRun};
+use bailiwick_core::learning::{
+    ItemSupport, LearningError, PopulationStats, PrivacyBudget, TrainingRun,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningPhase, PrivacySpent, SpendPrivacy};
 
 use super::parties::{RoundSum, SessionParties};
-use crate::learning::RoundAttempt;
 use crate::learning::coordinator::participant_client::{ParticipantError, RoundWork, SessionSetup};
 use crate::learning::coordinator::run::RunCoordinator;
 use crate::learning::learner::draw_random_id;
 use crate::learning::participant::domain::TrainingSession;
+use crate::learning::{Census, ItemNumbering, RoundAttempt};
 
 /// Number of sessions that a domain waits for the rest of its circle. Then it goes on alone.
 const LONE_SESSIONS_MAX: u32 = 10;
@@ -99,10 +101,13 @@ impl RunCoordinator {
                 .await?);
         }
         self.spend_privacy_budget().await?;
-        self.run.attempts += 1;
+        self.run.attempts += u32::from(self.item_support_min.is_some());
         self.run.domains = participants.keys().map(ToString::to_string).collect();
         let setup = self.prepare_session(participants)?;
         let mut parties = SessionParties::connect(&self.learning, &setup).await?;
+        if self.item_support_min.is_none() {
+            return self.drop_rare_items(parties).await;
+        }
         if self.training.is_none() {
             self.begin_training(&mut parties).await?;
         }
@@ -194,11 +199,27 @@ impl RunCoordinator {
         RoundAttempt { round, attempt: self.run.attempts }
     }
 
+    /// Sums the users of each item, and keeps the items that reach the floor. The next session learns only these.
+    async fn drop_rare_items(&mut self, mut parties: SessionParties) -> Result<(), SessionError> {
+        let total = parties
+            .sum_census(self.attempt_for_round(0), Census::ItemUsers, self.numbering.len())
+            .await?;
+        parties.finish();
+        let (support, view) = (ItemSupport::from_update(&total), self.learning.circle_view());
+        let users_min = view.law().meet_limits(&self.terms.circle).support_floor().item_min;
+        let items = (0..).zip(self.numbering.item_ids());
+        let kept = items.filter(|(number, _)| support.is_supported(*number, users_min));
+        self.numbering = Arc::new(ItemNumbering::new(kept.map(|(_, item)| item.clone()).collect()));
+        self.item_support_min = Some(users_min);
+        if self.numbering.is_empty() { Err(SessionError::TooFewPeople) } else { Ok(()) }
+    }
+
     /// Sums the population of all domains, and starts the training.
     async fn begin_training(&mut self, parties: &mut SessionParties) -> Result<(), SessionError> {
         let at = self.attempt_for_round(0);
         self.reserve_next_sum().await?;
-        let population = PopulationStats::from_update(&parties.sum_population(at).await?);
+        let population =
+            PopulationStats::from_update(&parties.sum_census(at, Census::Population, 0).await?);
         self.user_count = population.people;
         self.training = Some(TrainingRun::start(self.options, self.numbering.len(), population)?);
         Ok(())

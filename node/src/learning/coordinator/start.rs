@@ -1,5 +1,7 @@
 //! Starts runs: in all circles for an operator, or in this node's circle by the schedule.
 
+use std::time::Duration;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::learning::{CircleTerms, LearningCircles};
@@ -8,19 +10,21 @@ use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningOptions, StartLearning};
 use bailiwick_raft::types::LogVersion;
 
-use super::schedule::{RetrainingSchedule, TrainingStatus};
-use crate::control::{is_running, is_training};
+use super::schedule::{ScheduleWatch, TrainingStatus};
+use crate::control::{is_automatic, is_running, is_training};
 use crate::learning::circles::{CircleView, terms_to_proto};
 use crate::learning::learner::draw_random_id;
 use crate::learning::participant::terms::privacy_budget;
 use crate::learning::{FederatedLearning, default_options};
 
+/// Returns whether a circle trains a run that a person started.
 fn is_busy(view: &CircleView, terms: &CircleTerms) -> bool {
-    terms.circle.domains().iter().any(|domain| view.latest_run(domain).is_some_and(is_training))
+    let runs = terms.circle.domains().iter().filter_map(|domain| view.latest_run(domain));
+    runs.filter(|run| !is_automatic(run)).any(is_training)
 }
 
 impl FederatedLearning {
-    /// Starts a run in each circle that has none. `asked` replaces the circles of the node's setting.
+    /// Starts a run in each circle that has none but an automatic one. `asked` replaces the circles of the node's setting.
     pub(crate) async fn start_runs(
         &self,
         options: LearningOptions,
@@ -44,7 +48,11 @@ impl FederatedLearning {
             .iter()
             .filter(|terms| !is_busy(&view, terms))
             .partition(|terms| terms.circle.contains(self.domain()));
-        if own.is_empty() || view.latest_run(self.domain()).is_some_and(is_running) {
+        if own.is_empty()
+            || view
+                .latest_run(self.domain())
+                .is_some_and(|run| is_running(run) && !is_automatic(run))
+        {
             return Err(Failure::new(ErrorKind::Stale, "a run of learning is under way"));
         }
         // A client that sees this domain's run has seen the start of all others.
@@ -66,37 +74,49 @@ impl FederatedLearning {
         self.commit_action(Action::Start(start), allowed_by).await
     }
 
-    /// Starts a run with the options of the latest one, if the schedule wants one now.
-    pub(super) async fn start_scheduled_run(&self) -> Result<(), Failure> {
-        let view = self.circle_view();
+    /// Starts a run with the options of the latest one, if the schedule wants one on a node that began at `started_at`.
+    pub(super) async fn start_scheduled_run(
+        &self,
+        watch: &mut ScheduleWatch,
+        started_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let (view, version) = (self.circle_view(), self.control_group()?.reader().log_version());
         let latest = view.latest_run(self.domain());
-        let is_upgraded = self.control_group()?.require_log_version(LogVersion::FIFTH).is_ok();
-        if self.settings.schedule == RetrainingSchedule::default()
-            || latest.is_some_and(is_running)
-            || !is_upgraded
-        {
-            return Ok(());
-        }
-        let status = TrainingStatus {
-            last_run_started: latest.map(|run| UnixMillis(run.started_ms)),
-            model_items: {
-                let models = view.lawful_models(self.domain());
-                models.waiting.or(models.active).map(|model| model.items)
-            },
-            catalog_items: u32::try_from(self.catalog.view().len()).unwrap_or(u32::MAX),
-        };
-        if !self.settings.schedule.is_due(view.now, &status) {
+        if latest.is_some_and(is_running) || version < LogVersion::FIFTH {
             return Ok(());
         }
         let options = latest.and_then(|run| run.options).unwrap_or_else(default_options);
-        let plan = view.plan_circles(self.settings.circles.as_ref(), privacy_budget(&options));
-        match plan
-            .circles
-            .iter()
-            .find(|terms| terms.circle.contains(self.domain()) && !is_busy(&view, terms))
-        {
-            Some(terms) => self.start_run(terms, options, "the schedule of learning").await,
-            None => Ok(()),
+        let (models, lists) =
+            (view.lawful_models(self.domain()), self.lists_stamp().unwrap_or_default());
+        let status = TrainingStatus {
+            last_run_started: latest
+                .filter(|run| !run.lacks_people)
+                .map(|run| UnixMillis(run.started_ms)),
+            has_budget: options.epsilon.is_some(),
+            model_items: models.waiting.or(models.active).map(|model| model.items),
+            catalog_items: u32::try_from(self.catalog.view().len()).unwrap_or(u32::MAX),
+            interactions: (lists.trainable_users >= options.people_min)
+                .then_some(lists.interactions),
+        };
+        let uptime =
+            Duration::from_millis(u64::try_from(view.now.0 - started_at.0).unwrap_or_default());
+        if !watch.is_due(self.settings.schedule, (view.now, uptime), &status) {
+            return Ok(());
         }
+        let plan = view.plan_circles(self.settings.circles.as_ref(), None);
+        let own = plan.circles.iter().find(|terms| terms.circle.contains(self.domain()));
+        // A run with a budget in any domain of the circle is that operator's choice too.
+        let is_free = |domain| {
+            view.latest_run(domain).is_none_or(|run| {
+                !is_running(run) && run.options.unwrap_or_default().epsilon.is_none()
+            })
+        };
+        let Some(terms) = own.filter(|terms| terms.circle.domains().iter().all(is_free)) else {
+            return Ok(());
+        };
+        let options = LearningOptions { automatic: version >= LogVersion::SEVENTH, ..options };
+        self.start_run(terms, options, "the schedule of learning").await?;
+        watch.record_start(uptime);
+        Ok(())
     }
 }

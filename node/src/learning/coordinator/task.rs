@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::control::is_training;
 use crate::learning::coordinator::run::coordinate_run;
+use crate::learning::coordinator::schedule::ScheduleWatch;
 use crate::learning::learner::FederatedLearning;
 
 /// Time between two checks for work.
@@ -25,11 +26,12 @@ const CONNECTED_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Starts scheduled runs, and coordinates a run while this node holds the claim.
 pub async fn coordinate_training(learning: Arc<FederatedLearning>) {
     let (mut last_claim, mut claimed_at) = (ClaimRun::default(), Instant::now());
+    let (mut watch, started_at) = (ScheduleWatch::default(), (learning.clock)());
     let mut ticks = steady_ticks(CHECK_INTERVAL);
     loop {
         ticks.tick().await;
         if learning.leads_domain()
-            && let Err(failure) = learning.start_scheduled_run().await
+            && let Err(failure) = learning.start_scheduled_run(&mut watch, started_at).await
         {
             tracing::info!(%failure, "the schedule could not begin a run");
         }

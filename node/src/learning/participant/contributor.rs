@@ -5,7 +5,7 @@ use bailiwick_core::learning::{EmbeddingModel, InteractionMatrix, RoundTask, Tra
 use bailiwick_core::pinned::{LocalDomain, Pinned, PinnedError};
 
 use crate::learning::{
-    AggregationError, MaskedUpdate, PairMasks, PrivacyTerms, QuotaExceeded, RoundAttempt,
+    AggregationError, Census, MaskedUpdate, PairMasks, PrivacyTerms, QuotaExceeded, RoundAttempt,
     UpdateQuota,
 };
 
@@ -101,21 +101,22 @@ impl MaskedContributor {
         }
     }
 
-    /// The number of users and interactions, masked.
+    /// The counts of a census, masked.
     ///
     /// # Errors
     /// [`ContributorError`] if the domain may not or can't give it.
-    pub fn compute_population(
+    pub fn take_census(
         &mut self,
         at: RoundAttempt,
+        census: Census,
     ) -> Result<MaskedUpdate, ContributorError> {
         self.consume_quota()?;
         let masks = self.masks.as_mut().ok_or(ContributorError::NoMasks)?;
-        let population = self
+        let counts = self
             .terms
-            .noisy_population(self.interactions.get_local(&self.local_domain)?)
+            .take_census(self.interactions.get_local(&self.local_domain)?, census)
             .map_err(AggregationError::from)?;
-        Ok(masks.mask_update(at, population.quantize(Default::default()))?)
+        Ok(masks.mask_update(at, counts.quantize(census.quantization_steps()))?)
     }
 
     /// The masked update of a round, where all domains together have `all` users. Computes for long.

@@ -16,8 +16,8 @@ use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId};
 use crate::learning::participant::contributor::{ContributorError, MaskedContributor};
 use crate::learning::participant::users::TrainingDataError;
 use crate::learning::{
-    AggregationError, ItemNumbering, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt, RunId,
-    UpdateQuota,
+    AggregationError, Census, ItemNumbering, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt,
+    RunId, UpdateQuota,
 };
 
 /// The id, run and participants of a session.
@@ -128,9 +128,13 @@ impl Participant {
         Ok(())
     }
 
-    pub(crate) fn compute_population(&mut self, at: RoundAttempt) -> Result<MaskedUpdate, Failure> {
+    pub(crate) fn take_census(
+        &mut self,
+        at: RoundAttempt,
+        census: Census,
+    ) -> Result<MaskedUpdate, Failure> {
         self.check_law()?;
-        Ok(self.contributor()?.compute_population(at)?)
+        Ok(self.contributor()?.take_census(at, census)?)
     }
 
     pub(crate) async fn compute_update(

@@ -19,7 +19,7 @@ use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{
     ModelAssembler, holdout_from_proto, task_from_proto, update_to_chunks,
 };
-use crate::learning::{ItemNumbering, MaskedUpdate, RoundAttempt};
+use crate::learning::{Census, ItemNumbering, MaskedUpdate, RoundAttempt};
 
 /// Maximum number of items in a run.
 const ITEMS_MAX: u32 = 1 << 24;
@@ -93,8 +93,9 @@ impl FederatedLearning {
                     send_reply(tx, Tell::Ready(LearnReady {})).await?;
                 }
                 Ask::Census(at) => {
+                    let census = if at.by_item { Census::ItemUsers } else { Census::Population };
                     let at = RoundAttempt { round: at.round, attempt: at.attempt };
-                    send_update(tx, &participant.compute_population(at)?).await?;
+                    send_update(tx, &participant.take_census(at, census)?).await?;
                 }
                 Ask::Round(asked) => {
                     let round = round_from_proto(&asked, &participant)?;

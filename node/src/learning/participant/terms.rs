@@ -1,8 +1,8 @@
 //! The terms on which a domain gives updates: their noise and their weight.
 
 use bailiwick_core::learning::{
-    DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, LearningError,
-    PopulationStats, PrivacyBudget, PrivacyCost, TrainingOptions, TrainingRound,
+    DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, ItemSupport, LearningError,
+    PopulationStats, PrivacyBudget, PrivacyCost, QuantizationStep, TrainingOptions, TrainingRound,
 };
 use bailiwick_proto::store::{LearningOptions, LearningRun};
 use rand::SeedableRng as _;
@@ -40,6 +40,26 @@ pub fn training_options(run: &LearningRun) -> TrainingOptions {
     privacy_budget(&asked).map_or(options, |budget| options.with_budget(budget))
 }
 
+/// A count that a run sums before its first round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Census {
+    /// The users of each item.
+    ItemUsers,
+    /// All users and their interactions.
+    Population,
+}
+
+impl Census {
+    /// The shape of the update in a run of `items`.
+    pub(crate) fn shape(self, items: usize) -> (usize, usize) {
+        (if self == Self::ItemUsers { items } else { 0 }, 1)
+    }
+
+    pub(crate) fn quantization_steps(self) -> [QuantizationStep; 2] {
+        if self == Self::ItemUsers { ItemSupport::QUANTIZATION_STEPS } else { Default::default() }
+    }
+}
+
 /// The options and the number of domains that determine a run's noise and weighting.
 #[derive(Debug, Clone, Copy)]
 pub struct PrivacyTerms {
@@ -56,15 +76,21 @@ impl PrivacyTerms {
         self.options.budget.map(PrivacyBudget::cost_max)
     }
 
-    /// The domain's number of users and interactions, with its part of the noise.
-    pub(crate) fn noisy_population(
+    /// The domain's counts, with its part of the noise.
+    pub(crate) fn take_census(
         &self,
         people: &InteractionMatrix,
+        census: Census,
     ) -> Result<DomainUpdate, LearningError> {
         let population = PopulationStats::from_interactions(people);
-        match self.options.noise_multiplier() {
-            None => population.to_update(),
-            Some(noise) => {
+        match (self.options.noise_multiplier(), census) {
+            (None, Census::Population) => population.to_update(),
+            (None, Census::ItemUsers) => {
+                ItemSupport::from_domains(std::slice::from_ref(people)).to_update()
+            }
+            // These counts have no noise, so a run with a budget gets none.
+            (Some(_), Census::ItemUsers) => Ok(DomainUpdate::zeros(people.item_count(), 1)),
+            (Some(noise), Census::Population) => {
                 let (part, most) =
                     (noise.split_among(self.domain_count), self.options.person_items_max);
                 population.to_noisy_update(part, most, &mut normal_sampler())

@@ -1,12 +1,12 @@
-//! Turns the histories of a domain's users into the data of a run: without the probes, and weighted by group.
+//! Turns the histories of a domain's users into the data of a run: without the test items, and weighted by group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::learning::{
-    CircleTerms, InteractionMatrix, ItemNeighbors, ItemTexts, ProbeSampler, TasteGroups,
-    TrainingOptions,
+    CircleTerms, InteractionMatrix, ProbeSampler, TasteGroups, TextIndex, TrainingOptions,
+    count_test_items,
 };
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Signal, decide_with};
@@ -25,6 +25,8 @@ use crate::users::TrainingProfile;
 
 /// The number of items whose texts are read in one view of the catalog. Writers wait meanwhile.
 const TEXTS_PER_VIEW: usize = 2000;
+/// The fewest items of a user who gives a training example.
+const EXAMPLE_ITEMS_MIN: usize = 2;
 
 /// The conditions of a run on the users that it reads.
 pub(crate) struct RunAudience<'a> {
@@ -113,28 +115,32 @@ impl FederatedLearning {
         let may_count = options.budget.is_none();
         let probes =
             ProbeSampler::new(numbering.item_ids(), may_count.then(|| count_interactions(&users)));
-        let without_probes =
-            users.iter().map(|user| (user.tag, probes.split_history(user.tag, &user.items).known));
-        let mut matrix = build_matrix(numbering, without_probes)?;
+        let last_items = count_test_items(&Vec::from_iter(users.iter().map(UserHistory::timed)));
+        let without_tests = users.iter().zip(last_items).map(|(user, last)| {
+            let last =
+                if may_count && user.items.len() >= last + EXAMPLE_ITEMS_MIN { last } else { 0 };
+            (user.tag, probes.split_history(user.tag, user.timed().without_last(last).items).known)
+        });
+        let floor = self.domain_limits().support_floor();
+        let mut matrix = build_matrix(numbering, without_tests)?.with_support_floor(floor);
         if may_count && options.balance.exponent() > 0.0 {
             let items = self.read_item_groups(numbering);
             let groups: Vec<_> = users.iter().map(|user| items.group_user(user)).collect();
             matrix = matrix.with_user_weights(options.balance.user_weights(&groups));
         }
         if options.has_weight_search() {
-            matrix = matrix.with_text_neighbors(self.build_text_neighbors(numbering));
+            matrix = matrix.with_texts(Arc::new(self.index_texts(numbering)));
         }
         Ok(Pinned::new(self.domain().clone(), matrix))
     }
 
-    /// Lists the numbered items with similar texts. Computes for long.
-    pub(crate) fn build_text_neighbors(&self, numbering: &ItemNumbering) -> Arc<ItemNeighbors> {
-        let read = |texts: ItemTexts, items: &[ItemId]| {
+    /// Indexes the texts of the numbered items.
+    pub(crate) fn index_texts(&self, numbering: &ItemNumbering) -> TextIndex {
+        let read = |texts: TextIndex, items: &[ItemId]| {
             let catalog = self.catalog.view();
             texts.with_items(items.iter().map(|item| catalog.metadata(catalog.find_row(item)?)))
         };
-        let texts = numbering.item_ids().chunks(TEXTS_PER_VIEW).fold(ItemTexts::default(), read);
-        Arc::new(texts.into_neighbors())
+        numbering.item_ids().chunks(TEXTS_PER_VIEW).fold(TextIndex::default(), read)
     }
 
     pub(crate) fn read_item_groups(&self, numbering: &ItemNumbering) -> ItemGroups {

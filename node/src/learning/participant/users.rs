@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::learning::LearningError;
+use bailiwick_core::learning::{LearningError, TimedHistory};
 use bailiwick_core::pinned::{LocalDomain, Pinned, PinnedError};
 use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
+use bailiwick_core::rng::CounterRng;
 use bailiwick_raft::store::reader::StateReader;
 
 use crate::blobs::sha256_of;
 use crate::crypto::UserKey;
 use crate::learning::ItemNumbering;
 use crate::users::read::{self, ErasureCounts, UserReadError};
-use crate::users::{RowCipher, TrainingProfile, UserProfile};
+use crate::users::{ItemPopularity, RowCipher, TrainingProfile, UserProfile};
 
 /// Number of users read at once.
 const USERS_PER_PAGE: usize = 1024;
@@ -51,6 +52,8 @@ pub struct UserShardReader {
     pub reader: StateReader,
     /// Decrypts the rows.
     pub cipher: std::sync::Arc<RowCipher>,
+    /// The counters of the items.
+    pub popularity: std::sync::Arc<ItemPopularity>,
 }
 
 /// Returns whether a user may be trained on now. The user must be an adult, and this domain must be the user's home.
@@ -134,6 +137,12 @@ pub struct UserHistory {
     pub times: Vec<UnixMillis>,
 }
 
+impl UserHistory {
+    pub(crate) fn timed(&self) -> TimedHistory<'_> {
+        TimedHistory { items: &self.items, times: &self.times }
+    }
+}
+
 /// Reads the items of a domain's users, as numbers of the run. Only users that `permits` accepts are included, with the
 /// items that `permits_item` accepts. Blocks on the disk.
 ///
@@ -164,8 +173,9 @@ pub fn read_histories(
                     let find_number = |item: &ItemId| {
                         numbering.number_of(item).filter(|_| permits_item(person, item))
                     };
-                    let (times, items) =
-                        liked_items(&person.profile, find_number).into_iter().unzip();
+                    let (times, items) = liked_items(&person.profile, user_tag(key), find_number)
+                        .into_iter()
+                        .unzip();
                     kept.push(UserHistory {
                         tag: user_tag(key),
                         home: person.facts.home.clone(),
@@ -206,9 +216,11 @@ fn user_tag(person: &UserKey) -> u64 {
     person.as_bytes().iter().take(8).fold(0, |tag, &byte| tag << 8 | u64::from(byte))
 }
 
-/// The items that a user liked or used, oldest first, without those that the user dislikes.
+/// The items that a user liked or used, oldest first, without those that the user dislikes. The user's `tag`
+/// shuffles the items of one moment, or lists would learn the order of ids.
 fn liked_items(
     profile: &UserProfile,
+    tag: u64,
     find_number: impl Fn(&ItemId) -> Option<u32>,
 ) -> Vec<(UnixMillis, u32)> {
     let disliked: BTreeSet<&ItemId> =
@@ -219,11 +231,12 @@ fn liked_items(
             && !disliked.contains(&touch.item)
             && let Some(number) = find_number(&touch.item)
         {
-            let at = newest.entry(number).or_insert(touch.at);
+            let (at, _) = newest.entry(number).or_insert((touch.at, &touch.item));
             *at = touch.at.max(*at);
         }
     }
-    let mut taken: Vec<_> = newest.into_iter().map(|(number, at)| (at, number)).collect();
-    taken.sort_unstable();
-    taken
+    let mut taken = Vec::from_iter(newest);
+    let draw = |item: &ItemId| CounterRng::new(tag).draw_u64(item.stable_hash());
+    taken.sort_by_cached_key(|(_, (at, item))| (*at, draw(item)));
+    taken.into_iter().map(|(number, (at, _))| (at, number)).collect()
 }

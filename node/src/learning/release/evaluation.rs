@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::learning::{
-    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, ProbeSampler, RankingQuality,
-    UserComparison, UserItems, compare_by_group,
+    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ProbeSampler,
+    RankingQuality, UserComparison, UserItems, compare_by_group,
 };
+use bailiwick_core::policy::LimitKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 
 use crate::learning::participant::training_data::{ItemGroups, build_matrix, count_interactions};
 use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
-use crate::models::ServedModel;
+use crate::models::{NumberedItems as _, ServedModel};
 
 /// The most users who are tested on new events. They come in the order of keyed hashes, so they are a random sample.
 const TESTED_USERS_MAX: usize = 2000;
@@ -90,7 +91,8 @@ impl FederatedLearning {
         let users = self.collect_histories(numbering, None)?;
         let splits = split_histories(&users, numbering, test);
         let tested = users.iter().zip(&splits).filter(|(_, split)| !split.hidden.is_empty());
-        if tested.clone().count() < GROUP_USERS_MIN {
+        let users_min = GROUP_USERS_MIN.max(self.domain_limits().get(LimitKind::KMin) as usize);
+        if tested.clone().count() < users_min {
             return Ok(Vec::new());
         }
         let measure = |model| self.measure_model(model, numbering, &splits);
@@ -101,7 +103,7 @@ impl FederatedLearning {
             new,
             old: old.next(),
         });
-        Ok(compare_by_group(&compared.collect::<Vec<_>>()))
+        Ok(compare_by_group(&compared.collect::<Vec<_>>(), users_min))
     }
 
     /// Returns the result of each user with hidden items. The splits use `numbering`, and the model has its own.
@@ -117,14 +119,16 @@ impl FederatedLearning {
         let list_known =
             |split: &HistorySplit| split.known.iter().filter_map(renumber).collect::<Vec<_>>();
         let users = build_matrix(model.numbering(), (0..).zip(splits.iter().map(list_known)))?;
-        let neighbors = self.compute_item_neighbors(model, users);
+        let neighbors =
+            HomeNeighbors::build(&users.with_support_floor(self.domain_limits().support_floor()));
+        let texts = self.index_texts(model.numbering());
         let scorer = CatalogScorer::new(model.embeddings(), model.embeddings().score_weights());
         let measure = |batch: &[&HistorySplit]| -> Vec<RankingQuality> {
             let known: Vec<_> = batch.iter().map(|split| list_known(split)).collect();
             let users = known.iter().map(|taken| UserItems {
                 taken,
                 seen: taken,
-                neighbors: Some(&neighbors),
+                neighbors: Some((&neighbors, &texts)),
             });
             let scored = batch.iter().zip(scorer.score_users(&users.collect::<Vec<_>>()));
             let hidden =

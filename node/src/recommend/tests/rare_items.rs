@@ -32,7 +32,7 @@ fn the_items_of_a_rare_category_are_found_without_the_others() {
     let item_catalog = dated();
     let catalog = item_catalog.view();
     let rows = catalog.rows_in_categories(["rare"].into_iter(), 10).unwrap();
-    let find = |allowed_rows: Option<Arc<[RowId]>>| {
+    let find = |allowed_rows: Option<&[RowId]>| {
         let looked_at = std::cell::Cell::new(0);
         let keep = |row: RowId| {
             looked_at.set(looked_at.get() + 1);
@@ -43,7 +43,7 @@ fn the_items_of_a_rare_category_are_found_without_the_others() {
         (names(&catalog, &found), looked_at.get())
     };
     let expected: Vec<u32> = (0..10).rev().map(|n| n * 40).collect();
-    assert_eq!(find(Some(rows.iter().copied().collect())), (expected.clone(), 10));
+    assert_eq!(find(Some(&Vec::from_iter(rows.iter().copied()))), (expected.clone(), 10));
     assert_eq!(find(None), (expected, 400));
 }
 
@@ -54,7 +54,12 @@ fn declared_creators_and_languages_are_found_among_unpopular_items() {
     let catalog = item_catalog.view();
     let popular = [(name(9), 5.0)];
     let find = |interests: InterestProfile| {
-        let source = InterestSource { catalog: &catalog, interests: &interests, popular: &popular };
+        let source = InterestSource {
+            catalog: &catalog,
+            interests: &interests,
+            popular: &popular,
+            only_orders: false,
+        };
         let found = source.find_candidates(100, &RowFilter::new(&|_| true)).unwrap();
         names(&catalog, &found)
     };

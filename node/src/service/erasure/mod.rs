@@ -225,7 +225,13 @@ impl ErasureService {
         let (reader, erased) = (shard.group.reader(), UnixMillis(request.erased_ms));
         Ok(ErasureAnswer {
             applied: *reader.watch_applied_index().borrow(),
-            lists: self.learning.neighbor_positions.get(shard.group.id()),
+            // Lists that this node has yet to get may be from before the erasure.
+            lists: Some(
+                self.learning
+                    .lists_stamp()
+                    .and_then(|mut stamp| stamp.positions.remove(&request.group))
+                    .unwrap_or_default(),
+            ),
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
             unmarked: users::read::are_marks_expired(reader, erased)?,
             epoch: shard.cipher.oldest_epoch(),

@@ -82,7 +82,7 @@ const STORES: [UserDataStore; 8] = [
     UserDataStore {
         name: "lists",
         contents: "lists of items that people take together, in memory",
-        waits_for: "they are rebuilt every ten minutes",
+        waits_for: "they are rebuilt within minutes",
         is_erased: |member, erasure| {
             member.has_applied(erasure) && member.has_rebuilt_neighbors(erasure)
         },

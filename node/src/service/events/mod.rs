@@ -259,6 +259,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         at: event.at.unwrap_or(now),
         log_id: event.log_id,
         position: event.position,
+        order: event.order,
     }
 }
 

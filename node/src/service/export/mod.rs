@@ -114,5 +114,6 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
         at: time_to_rfc3339(event.at),
         log_id: event.log_id.clone(),
         position: event.position,
+        order: None,
     }
 }

@@ -90,6 +90,7 @@ impl TrainingService {
             epsilon: asked.epsilon,
             delta: asked.epsilon.map(|_| asked.delta.unwrap_or(DELTA_DEFAULT)),
             balance: asked.balance.unwrap_or_default(),
+            automatic: false,
         };
         if asked.epsilon.is_none() && asked.delta.is_some() {
             return Err(Failure::invalid_field("delta", "it goes with epsilon, which is missing"));

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::learning::{CirclePlan, PrivacyCost, describe_disclosure};
+use bailiwick_core::ranking::{BlendPart, Blends, Occasion};
+use bailiwick_proto::peer::Serving;
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
 use bailiwick_proto::v1;
 use data_encoding::HEXLOWER;
@@ -36,6 +38,7 @@ impl TrainingService {
             |model: &Option<v1::LearnedModel>| model.as_ref().map(|model| model.sha256.clone());
         let alike = domains.iter().filter(|domain| hash(&domain.active) == hash(&active));
         let ledger = view.control.learning_of(own).privacy.clone().unwrap_or_default();
+        let blends = self.learning.catalog.view().served_lists().map(|lists| lists.blends);
         v1::LearningStatus {
             run: view.latest_run(own).map(run_to_proto),
             nodes: alike.flat_map(|domain| domain.nodes.clone()).collect(),
@@ -45,6 +48,7 @@ impl TrainingService {
             privacy: Some(privacy_to_proto(&ledger, view.now)),
             domain: own.to_string(),
             domains,
+            weights: blends.map(blends_to_proto).unwrap_or_default(),
             refused_circles: plan
                 .refusals
                 .iter()
@@ -83,12 +87,29 @@ impl TrainingService {
 
     async fn report_node(&self, node: &NodeId) -> v1::NodeModel {
         let asked =
-            tokio::time::timeout(SERVED_MODEL_TIMEOUT, self.learning.fetch_served_hash(node)).await;
+            tokio::time::timeout(SERVED_MODEL_TIMEOUT, self.learning.fetch_serving(node)).await;
+        let Serving { sha256, lists_run, lists_ms } = asked.ok().flatten().unwrap_or_default();
         v1::NodeModel {
             node: node.name.to_string(),
-            sha256: asked.ok().flatten().map(|hash| HEXLOWER.encode(&hash)),
+            sha256: (!sha256.is_empty()).then(|| HEXLOWER.encode(&sha256)),
+            lists_run: lists_run.map(|run| HEXLOWER.encode(&run)),
+            lists_at: (lists_ms != 0).then(|| ms_to_rfc3339(lists_ms)),
         }
     }
+}
+
+fn blends_to_proto(blends: Blends) -> Vec<v1::OccasionWeights> {
+    let to_proto = |occasion: Occasion| {
+        let blend = blends.get(occasion);
+        let parts =
+            BlendPart::ALL.map(|part| (part.as_str().to_owned(), blend.weight(part).into()));
+        v1::OccasionWeights {
+            occasion: occasion.as_str().into(),
+            parts: parts.into(),
+            stale: blend.stale.into(),
+        }
+    };
+    Occasion::ALL.map(to_proto).into()
 }
 
 pub(super) fn ms_to_rfc3339(ms: i64) -> String {
@@ -125,6 +146,7 @@ fn run_to_proto(run: &store::LearningRun) -> v1::LearningRun {
             .as_ref()
             .map(|terms| describe_disclosure(&terms_from_proto(Some(terms)), budget)),
         lacks_people: run.lacks_people,
+        automatic: run.options.unwrap_or_default().automatic,
     }
 }
 

@@ -269,6 +269,7 @@ pub(in crate::service) fn build_history(
 fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
     let touch = |entry: &ProfileEntry| PastInteraction {
         item: entry.item.clone(),
+        kind: entry.kind.parse().unwrap_or(EventKind::View),
         weight: entry.weight,
         at: entry.at,
     };

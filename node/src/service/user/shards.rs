@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bailiwick_core::ids::{GroupId, Issuer, ItemId, NodeId, Subject, UnixMillis};
+use bailiwick_core::ids::{GroupId, Issuer, NodeId, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::types::{Membership, RaftId};
@@ -76,12 +76,6 @@ impl UserShards {
     /// Returns all shards.
     pub fn iter(&self) -> impl Iterator<Item = &UserShard> {
         self.shards.values()
-    }
-
-    /// Returns the popular items of each group that at least `k_min` users took, at most `most` per group.
-    #[must_use]
-    pub fn popular_items(&self, k_min: u32, most: usize) -> Vec<Vec<(ItemId, f64)>> {
-        self.iter().map(|shard| shard.popularity.top_items(k_min, most)).collect()
     }
 }
 

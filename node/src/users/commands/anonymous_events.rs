@@ -1,25 +1,28 @@
-//! Events without a link to their user. They leave counters, and marks that lose their meaning with the day's
-//! salt.
+//! Events without a link to their user. They leave counters of items and pairs, and marks that lose their meaning
+//! with the day's salt.
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, SaltRow, UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, SaltRow, UsersRefusal,
 };
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use crate::cluster::clock_monitor::RIGHT_CLOCK_SKEW_MS_MAX;
 use crate::crypto::{DEFAULT_TENANT, DataKey};
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::counters::{CountedUser, count_user, day_of};
-use crate::users::rows::event::check_event_count;
+use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of};
+use crate::users::rows::event::{UserEvent, check_event_count};
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::users::rows::schema::{FORMAT, UsersRowKind, mark_key};
+use crate::users::rows::schema::{FORMAT, UsersRowKind, mark_key, pair_key};
 
 /// The number of bytes of a mark.
 const MARK_BYTES: usize = 16;
 /// The most expired marks that one command deletes. Their salt is deleted at once, so the marks mean nothing
 /// any more.
 const EXPIRED_MARKS_MAX: usize = 4096;
+/// The most items of an order that make pairs. Their number grows with its square.
+const ORDER_LINES_MAX: usize = 20;
 
 /// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
 pub(in crate::users) fn apply(
@@ -43,11 +46,41 @@ pub(in crate::users) fn apply(
             continue;
         }
         outcome.accepted += 1;
+        let has_orders = batch.log_version() >= LogVersion::SEVENTH;
         if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
-            count_user(batch, item, &CountedUser::AnonymousOnDay(day), event.weight, now)?;
+            let counted =
+                CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
+            count_user(batch, counter_key(item), &counted, event.weight, now)?;
+        }
+        if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
+            count_pairs(batch, (day, now), &salt, event)?;
         }
     }
     Ok(outcome)
+}
+
+/// Adds a purchase to its order, and counts its pair with each earlier item of the order. The order is kept for the day,
+/// so its lines may come in several requests. A user counts once a day for a pair.
+fn count_pairs(
+    batch: &mut CommandBatch<'_, '_>,
+    (day, now): (u32, UnixMillis),
+    salt: &DataKey,
+    event: &AggregateEvent,
+) -> Result<(), ApplyError> {
+    let key = mark_key(day, &event.order_mark);
+    let mut lines = batch.get_sealed::<OrderRow>(salt, &key)?.unwrap_or_default().lines;
+    if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
+        return Ok(());
+    }
+    for line in &lines {
+        let (one, other) = (&line.person_mark[..], &event.person_mark[..]);
+        if insert_mark(batch, day, &salt.keyed_hash("pair", &[one.min(other), one.max(other)]))? {
+            let counted = CountedUser::Anonymous { day, event_day: None };
+            count_user(batch, pair_key(&line.item, &event.item), &counted, 1.0, now)?;
+        }
+    }
+    lines.push(OrderLine { item: event.item.clone(), person_mark: event.person_mark.clone() });
+    batch.put_sealed(salt, key, &OrderRow { format: FORMAT, lines })
 }
 
 /// Decodes the outcome of a command that [`crate::users::CommandBuilder::record_anonymous_events`] built. The builder
@@ -158,4 +191,12 @@ pub(super) fn event_marks(
         salt.keyed_hash("person", &[user, item.as_bytes()]),
         salt.keyed_hash("event", &[user, event.as_bytes()]),
     ]
+}
+
+/// Returns the mark of a purchase's order. Without the order's id, the time stands for it.
+pub(super) fn order_mark(salt: &DataKey, user: &[u8; 32], purchase: &UserEvent) -> [u8; 16] {
+    match &purchase.order {
+        Some(order) => salt.keyed_hash("order", &[user, order.as_str().as_bytes()]),
+        None => salt.keyed_hash("moment", &[user, &purchase.at.0.to_be_bytes()]),
+    }
 }

@@ -23,13 +23,13 @@ use bytes::Bytes;
 use prost::Message as _;
 use ring::rand::SystemRandom;
 
-use super::anonymous_events::event_marks;
+use super::anonymous_events::{event_marks, order_mark};
 use super::apply::{decode_command, parse_user_key};
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
 use crate::users::read::{UserReadError, read_erasure_record, read_salt, read_wrapped_key};
 use crate::users::rows::consent::{ConsentPatch, DeclaredInterests};
 use crate::users::rows::counters::{CountingPolicy, day_of};
-use crate::users::rows::event::{UserEvent, check_events};
+use crate::users::rows::event::{EventKind, UserEvent, check_events};
 use crate::users::rows::facts::StoredRequestFacts;
 use crate::users::rows::outcome::CommandRefusal;
 use crate::users::rows::row_cipher::RowCipher;
@@ -379,6 +379,11 @@ fn anonymize_event(
         weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
         person_mark: person_mark.to_vec(),
         event_mark: event_mark.to_vec(),
+        day: day_of(event.at).unwrap_or_default(),
+        order_mark: match event.kind {
+            EventKind::Purchase => order_mark(salt, user.as_bytes(), event).to_vec(),
+            _ => Vec::new(),
+        },
     }
 }
 

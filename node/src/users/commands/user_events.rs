@@ -8,7 +8,7 @@ use bailiwick_raft::types::LogVersion;
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::blocks::BlockedItemsBuilder;
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::counters::{CountedUser, count_user, day_of};
+use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of};
 use crate::users::rows::event::{EventKind, UserEvent, check_event_count, event_row_key};
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::users::rows::schema::UsersRowKind;
@@ -114,5 +114,5 @@ fn count_user_once(
         return Ok(false);
     }
     batch.put(item_key, Vec::new())?;
-    count_user(batch, &event.item, &CountedUser::Linked, 1.0, now).map(|()| true)
+    count_user(batch, counter_key(&event.item), &CountedUser::Linked, 1.0, now).map(|()| true)
 }

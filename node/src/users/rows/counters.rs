@@ -67,32 +67,37 @@ impl CountingPolicy {
 pub(in crate::users) enum CountedUser {
     /// A user with linked events, who is counted once for ever.
     Linked,
-    /// A user with anonymous events, who is counted once a day.
-    AnonymousOnDay(u32),
+    /// A user with anonymous events, who is counted once a day. From log version 7 on, the event's own day is known.
+    Anonymous { day: u32, event_day: Option<u32> },
 }
 
-/// Adds one user with `weight` to an item's counter.
+/// Returns the key of an item's counter.
+pub(in crate::users) fn counter_key(item: &ItemId) -> Vec<u8> {
+    UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_str().as_bytes()])
+}
+
+/// Adds one user with `weight` to the counter of an item or a pair.
 ///
 /// INVARIANT: users with linked events and users of different days may be the same people. So their numbers are
 /// never added up. Only the largest of them is released.
 pub(in crate::users) fn count_user(
     batch: &mut CommandBatch<'_, '_>,
-    item: &ItemId,
+    key: Vec<u8>,
     counted: &CountedUser,
     weight: f64,
     at: UnixMillis,
 ) -> Result<(), ApplyError> {
-    let key = UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_str().as_bytes()]);
     let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
     row.format = FORMAT;
     match counted {
         CountedUser::Linked => row.people = row.people.saturating_add(1),
-        CountedUser::AnonymousOnDay(day) => {
+        CountedUser::Anonymous { day, event_day } => {
             if row.day != *day {
                 (row.day, row.day_people) = (*day, 0);
             }
             row.day_people = row.day_people.saturating_add(1);
             row.day_best = row.day_best.max(row.day_people);
+            event_day.iter().for_each(|event_day| add_recent(&mut row, *event_day));
         }
     }
     add_weight(&mut row, weight, at);
@@ -106,7 +111,7 @@ pub(in crate::users) fn uncount_user(
     item: &ItemId,
     day: u32,
 ) -> Result<(), ApplyError> {
-    let key = UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_str().as_bytes()]);
+    let key = counter_key(item);
     let Some(mut row) = batch.get_plain::<CounterRow>(&key)? else { return Ok(()) };
     row.people = row.people.saturating_sub(1);
     let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
@@ -116,6 +121,14 @@ pub(in crate::users) fn uncount_user(
         return Ok(());
     }
     batch.put_plain(key, &row)
+}
+
+/// Adds an event to the count that halves each day. Halving is exact on every machine.
+fn add_recent(row: &mut CounterRow, day: u32) {
+    let halve = |value: f64, days: u32| (0..days.min(1100)).fold(value, |left, _| left * 0.5);
+    let newest = row.recent_day.max(day);
+    row.recent = halve(row.recent, newest - row.recent_day) + halve(1.0, newest - day);
+    row.recent_day = newest;
 }
 
 /// Decays the older of the two weights to the later day, and adds them.

@@ -55,6 +55,8 @@ pub struct UserEvent {
     pub log_id: Option<String>,
     /// The item's position in that answer.
     pub position: Option<u32>,
+    /// The order of a purchase. No row keeps it.
+    pub order: Option<EventId>,
 }
 
 impl UserEvent {
@@ -70,6 +72,7 @@ impl UserEvent {
             at: UnixMillis(row.at_ms),
             log_id: Some(row.log_id.clone()).filter(|id| !id.is_empty()),
             position: row.position,
+            order: None,
         };
         event.validate().map(|()| event)
     }
@@ -208,6 +211,7 @@ mod tests {
                 at: UnixMillis(5),
                 log_id: Some("l".into()),
                 position: Some(0),
+                order: None,
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
         }

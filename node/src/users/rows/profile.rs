@@ -172,6 +172,7 @@ mod tests {
             at: UnixMillis(at),
             log_id: None,
             position: None,
+            order: None,
         }
     }
 

@@ -39,10 +39,13 @@ pub enum UsersRowKind {
     ItemUser = b'f',
     /// item -> `CounterRow`, in plain text: it counts users and names none.
     Counter = b'n',
+    /// item, 0, item -> `CounterRow`, in plain text: it counts the users who bought both in one aggregate order.
+    Pair = b'o',
     /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
     /// day, mark -> empty. A mark keyed with the day's salt was seen that day. A mark keyed with a tombstone's
-    /// key is the id of an event that was erased the day before.
+    /// key is the id of an event that was erased the day before. The mark of an order has an `OrderRow`, sealed
+    /// under the salt.
     Mark = b'm',
     /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
     Tombstone = b't',
@@ -52,7 +55,7 @@ pub enum UsersRowKind {
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -63,6 +66,7 @@ impl UsersRowKind {
         Self::Event,
         Self::ItemUser,
         Self::Counter,
+        Self::Pair,
         Self::Salt,
         Self::Mark,
         Self::Tombstone,
@@ -82,7 +86,12 @@ impl UsersRowKind {
             | Self::Slices
             | Self::Event
             | Self::ItemUser => true,
-            Self::Counter | Self::Salt | Self::Mark | Self::Tombstone | Self::Erasure => false,
+            Self::Counter
+            | Self::Pair
+            | Self::Salt
+            | Self::Mark
+            | Self::Tombstone
+            | Self::Erasure => false,
         }
     }
 
@@ -116,6 +125,18 @@ pub(in crate::users) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
     (UsersRowKind::from_key(key)? == UsersRowKind::Counter).then(|| ItemId::new(text).ok())?
 }
 
+/// Returns the key of a pair's counter. An id has no control characters, so a zero parts the two.
+pub(in crate::users) fn pair_key(one: &str, other: &str) -> Vec<u8> {
+    UsersRowKind::Pair
+        .row_key(DEFAULT_TENANT, &[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
+}
+
+/// Returns the items of a pair's key.
+pub(in crate::users) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
+    let (one, other) = std::str::from_utf8(key.get(5..)?).ok()?.split_once('\0')?;
+    Some([ItemId::new(one).ok()?, ItemId::new(other).ok()?])
+}
+
 /// A message that is the root of a row and carries its version.
 pub(in crate::users) trait VersionedRow: prost::Message + Default {
     /// The name of the row in error messages.
@@ -145,6 +166,7 @@ roots! {
     SlicesRow: "a slices row",
     EventRow: "an event row",
     CounterRow: "a counter row",
+    OrderRow: "an order's row",
     SaltRow: "a salt row",
     TombstoneRow: "a tombstone",
     ErasureRow: "an erasure's row",

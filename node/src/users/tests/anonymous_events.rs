@@ -1,6 +1,7 @@
 //! Events that are counted without a link to the user, day by day.
 
 use bailiwick_core::time::DAY_MS;
+use bailiwick_raft::types::LogVersion;
 
 use super::*;
 
@@ -133,4 +134,67 @@ fn an_event_at_midnight_is_built_anew() {
     assert_eq!(tries(-200, -100), 1);
     assert_eq!(tries(-100, 100), 2);
     assert_eq!(tries(100, -100), 3);
+}
+
+/// Returns the purchases of an order. Its id is also the start of the events' ids.
+fn order(id: &str, items: &[&str]) -> Vec<UserEvent> {
+    let buy = |item: &&str| UserEvent {
+        order: id.parse().ok(),
+        ..test_event(&format!("{id}-{item}"), item, "purchase")
+    };
+    items.iter().map(buy).collect()
+}
+
+fn list_pairs(replica: &UsersReplica) -> Vec<(String, u32)> {
+    let pairs = read::read_counts(&replica.reader()).unwrap().pairs.into_iter();
+    pairs.map(|([one, other], count)| (format!("{one}+{other}"), count.users)).collect()
+}
+
+#[test]
+fn the_lines_of_an_order_make_pairs_even_if_they_come_one_by_one() {
+    let mut replica = UsersReplica::new();
+    let two_orders = [order("1", &["tent", "gas"]), order("2", &["map"])].concat();
+    aggregate(&mut replica, "alice", &two_orders, NOW).unwrap();
+    for line in order("1", &["gas", "tent"]) {
+        aggregate(&mut replica, "bob", &[line], NOW).unwrap();
+    }
+    let later = UserEvent { at: NOW.plus_ms(-1), ..test_event("c", "map", "purchase") };
+    let at_once = [test_event("a", "gas", "purchase"), test_event("b", "tent", "purchase"), later];
+    aggregate(&mut replica, "carol", &at_once, NOW).unwrap();
+    assert_eq!(list_pairs(&replica), [("gas+tent".into(), 3)]);
+}
+
+#[test]
+fn one_buyer_counts_once_for_a_pair_however_often_and_on_whatever_day() {
+    let mut replica = UsersReplica::new();
+    for number in 0..9 {
+        let now = NOW.plus_ms(number / 3 * DAY_MS);
+        aggregate(&mut replica, "alice", &order(&number.to_string(), &["tent", "gas"]), now)
+            .unwrap();
+    }
+    assert_eq!(list_pairs(&replica), [("gas+tent".into(), 1)]);
+}
+
+#[test]
+fn a_huge_order_makes_pairs_of_its_first_lines_and_an_older_log_makes_none() {
+    let names = Vec::from_iter((0..1000).map(|item| item.to_string()));
+    let lines = order("1", &Vec::from_iter(names.iter().map(String::as_str)));
+    for (version, pairs) in [(LogVersion::SEVENTH, 190), (LogVersion::SIXTH, 0)] {
+        let mut replica = UsersReplica::new();
+        replica.log_version = version;
+        assert_eq!(aggregate(&mut replica, "alice", &lines, NOW).unwrap().accepted, 1000);
+        assert_eq!(list_pairs(&replica).len(), pairs);
+    }
+}
+
+#[test]
+fn an_imported_event_is_recent_by_its_own_day() {
+    let mut replica = UsersReplica::new();
+    for (user, days_ago) in [("alice", 2), ("bob", 1), ("carol", 3)] {
+        let view =
+            UserEvent { at: NOW.plus_ms(-days_ago * DAY_MS), ..test_event("1", "318", "view") };
+        aggregate(&mut replica, user, &[view], NOW).unwrap();
+    }
+    let (_, count) = read::read_counts(&replica.reader()).unwrap().items.remove(0);
+    assert_eq!((count.recent, count.recent_day), (1.75, NOW.plus_ms(-DAY_MS)));
 }

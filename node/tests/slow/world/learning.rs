@@ -35,7 +35,7 @@ pub fn taken(person: usize) -> Vec<String> {
 
 /// Starts a cluster with items and people, in which the pack `EU` ends with `addition`.
 pub async fn loaded(addition: &str) -> TestCluster {
-    let world = TestCluster::with_law(RetrainingSchedule::default(), str::to_owned, addition).await;
+    let world = TestCluster::with_law(RetrainingSchedule::NEVER, str::to_owned, addition).await;
     put_items(&world, 0..ITEMS).await;
     put_people(&world).await;
     world

@@ -84,7 +84,7 @@ fn identity(bundle: &TrustBundle, name: &str, domain: &str) -> ProcessIdentity {
 
 impl TestCluster {
     pub async fn start() -> Self {
-        Self::with_names(RetrainingSchedule::default(), str::to_owned).await
+        Self::with_names(RetrainingSchedule::NEVER, str::to_owned).await
     }
 
     pub async fn with_names(schedule: RetrainingSchedule, naming: fn(&str) -> String) -> Self {

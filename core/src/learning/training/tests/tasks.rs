@@ -266,18 +266,17 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
 fn a_blend_is_judged_by_the_scores_that_it_serves() {
     let item = |number: usize| crate::ranking::ItemMetadata {
         creator: Some(format!("creator {}", number % 7)),
-        ..crate::ranking::ItemMetadata::new("item".parse().unwrap())
+        ..crate::ranking::ItemMetadata::new(number.to_string().parse().unwrap())
     };
     let items: Vec<_> = (0..ITEMS).map(item).collect();
-    let texts = ItemTexts::default().with_items(items.iter().map(Some)).into_neighbors();
-    let domains = [dealt(&people(90), 1).remove(0).with_text_neighbors(texts.into())];
+    let texts = TextIndex::default().with_items(items.iter().map(Some));
+    let domains = [dealt(&people(90), 1).remove(0).with_texts(texts.clone().into())];
     let mut training = started(&domains, options());
     advance(&mut training, &domains, Some(RoundTask::WeightSearch));
     let (round, model) = (training.next_round().unwrap(), training.model_for_round().unwrap());
     let total = sum_updates(&domains, &round, &model).unwrap();
     let holdout = round.holdout.unwrap();
-    let neighbors =
-        HomeNeighbors::build(&holdout.training_part(&domains[0]), ScoreWeights::DEFAULT);
+    let neighbors = HomeNeighbors::build(&holdout.training_part(&domains[0]));
     let [ndcgs, _, _] = total.matrices().map(|block| block.to_scaled_matrix(1.0));
     let gain = |place: usize| 1.0 / (place as f32 + 2.0).log2();
     let points = WeightGrid::list_points().into_iter().zip(ndcgs.values());
@@ -288,7 +287,8 @@ fn a_blend_is_judged_by_the_scores_that_it_serves() {
         let (scorer, mut expected) = (CatalogScorer::new(&served, weights), 0.0);
         for (tag, taken) in domains[0].tagged_rows() {
             let (kept, held) = holdout.split_items(tag, taken);
-            let user = UserItems { taken: &kept, seen: &kept, neighbors: Some(&neighbors) };
+            let user =
+                UserItems { taken: &kept, seen: &kept, neighbors: Some((&neighbors, &texts)) };
             let slate = top_items(&scorer.score_user(user), 20, |_| true).into_iter().enumerate();
             let hits = slate.filter(|(_, (item, _))| held.contains(item));
             let ideal: f32 = (0..held.len().max(1)).map(gain).sum();

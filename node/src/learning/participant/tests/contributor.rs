@@ -126,7 +126,7 @@ fn federated_equals_central() {
     let mut parties = parties();
     let at = RoundAttempt { round: 0, attempt: 1 };
     let total = gathered(&mut parties, at, (0, 1), first(), |contributor| {
-        contributor.compute_population(at).unwrap()
+        contributor.take_census(at, crate::learning::Census::Population).unwrap()
     });
     let population = PopulationStats::from_update(&total);
     assert_eq!(population, PopulationStats::from_interactions(&people(0..120)));
@@ -168,7 +168,7 @@ fn parties_add_the_noise_that_the_budget_asks_for() {
     let mut parties = parties_on(terms(private));
     let at = RoundAttempt { round: 0, attempt: 1 };
     let total = gathered(&mut parties, at, (0, 1), first(), |contributor| {
-        contributor.compute_population(at).unwrap()
+        contributor.take_census(at, crate::learning::Census::Population).unwrap()
     });
     assert_ne!(
         PopulationStats::from_update(&total),
@@ -295,7 +295,11 @@ fn a_party_gives_no_more_noisy_shares_than_are_paid_for() {
             .map(drop)
     };
     let mut first = session(3);
-    assert!(first.compute_population(RoundAttempt { round: 0, attempt: 1 }).is_ok());
+    assert!(
+        first
+            .take_census(RoundAttempt { round: 0, attempt: 1 }, crate::learning::Census::Population)
+            .is_ok()
+    );
     assert!(share(&mut first, 1).is_ok());
     // The domains begin a new session and repeat the round. This takes one sum more than without the repetition.
     let mut second = session(3);
@@ -364,7 +368,10 @@ fn nothing_leaves_a_party_that_has_not_agreed() {
     let mut contributor =
         MaskedContributor::new(pinned, LocalDomain::from_certificate(own), terms(options()), None);
     let at = RoundAttempt { round: 0, attempt: 0 };
-    assert!(matches!(contributor.compute_population(at), Err(ContributorError::NoMasks)));
+    assert!(matches!(
+        contributor.take_census(at, crate::learning::Census::Population),
+        Err(ContributorError::NoMasks)
+    ));
 }
 
 /// A process of one domain can't read the users of another, with or without masks.
@@ -376,7 +383,10 @@ fn a_party_reads_its_own_people_alone() {
     let held = parties.remove(&us).unwrap();
     let mut contributor = held.with_interactions(astray);
     let at = RoundAttempt { round: 0, attempt: 0 };
-    assert!(matches!(contributor.compute_population(at), Err(ContributorError::Pin(_))));
+    assert!(matches!(
+        contributor.take_census(at, crate::learning::Census::Population),
+        Err(ContributorError::Pin(_))
+    ));
 }
 
 /// An update of the wrong form is refused, and nothing of it is added.

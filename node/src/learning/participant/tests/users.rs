@@ -98,7 +98,11 @@ fn read_by(
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
     let day = NOW.utc_date().unwrap().checked_add(jiff::Span::new().years(2)).unwrap();
     let law = |home: &Jurisdiction| -> ApplicableLaw { packs.resolve_law(home, home, day) };
-    let groups = [UserShardReader { reader: replica.reader(), cipher: replica.cipher.clone() }];
+    let groups = [UserShardReader {
+        popularity: Default::default(),
+        reader: replica.reader(),
+        cipher: replica.cipher.clone(),
+    }];
     let permits = |person: &crate::users::TrainingProfile| {
         may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
     };

@@ -1,0 +1,192 @@
+//! The blend: the weight of each kind of evidence in a score. Each domain learns one for each occasion.
+
+use crate::learning::ScoreWeights;
+
+/// The share of its prior weight that a part keeps in any blend.
+const PRIOR_SHARE_MIN: f32 = 0.1;
+
+/// A kind of evidence for an item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BlendPart {
+    /// The similarity by the model's vectors.
+    Model,
+    /// The similarity by the items' own vectors.
+    Vectors,
+    /// The items that the same users take, over the whole history.
+    Together,
+    /// The shared texts, over the whole history.
+    Texts,
+    /// The shared texts of the last few items.
+    RecentTexts,
+    /// The items that users take soon after the last ones.
+    Next,
+    /// The items that users take right before or after the very last one.
+    Adjacent,
+    /// The items that users buy in one order with the last ones.
+    Orders,
+    /// The popularity over weeks.
+    Popular,
+    /// The popularity over hours.
+    Rising,
+    /// The novelty.
+    New,
+}
+
+impl BlendPart {
+    /// All parts, in the order of a blend's weights.
+    pub const ALL: [Self; 11] = [
+        Self::Model,
+        Self::Vectors,
+        Self::Together,
+        Self::Texts,
+        Self::RecentTexts,
+        Self::Next,
+        Self::Adjacent,
+        Self::Orders,
+        Self::Popular,
+        Self::Rising,
+        Self::New,
+    ];
+
+    /// Returns the part's name in the status of learning.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Model => "model",
+            Self::Vectors => "vectors",
+            Self::Together => "together",
+            Self::Texts => "texts",
+            Self::RecentTexts => "recent_texts",
+            Self::Next => "next",
+            Self::Adjacent => "adjacent",
+            Self::Orders => "orders",
+            Self::Popular => "popular",
+            Self::Rising => "rising",
+            Self::New => "new",
+        }
+    }
+
+    /// Returns whether the part reads a whole history or searches the model. A blend may do without it.
+    pub(super) fn is_slow(self) -> bool {
+        matches!(self, Self::Model | Self::Together | Self::Texts)
+    }
+
+    /// Returns whether the part measures how well an item fits other items. The rest are the same for everybody.
+    #[must_use]
+    pub fn is_fit(self) -> bool {
+        !matches!(self, Self::Popular | Self::Rising | Self::New)
+    }
+}
+
+/// The items that lead a slate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// No items: nothing is known of the user.
+    Guest,
+    /// The user's history.
+    Profile,
+    /// The items of this session.
+    Session,
+    /// The item in view.
+    InView,
+}
+
+impl Occasion {
+    /// All occasions.
+    pub const ALL: [Self; 4] = [Self::Guest, Self::Profile, Self::Session, Self::InView];
+
+    /// Returns the occasion's name in the status of learning.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Guest => "guest",
+            Self::Profile => "profile",
+            Self::Session => "session",
+            Self::InView => "in_view",
+        }
+    }
+}
+
+/// The weights of one occasion.
+///
+/// `score = (stale + (1 - stale) * currency) * sum of the weighted fits + sum of the other weighted parts`
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Blend {
+    /// The weight of each part, in the order of [`BlendPart::ALL`]. They sum to 1.
+    pub weights: [f32; BlendPart::ALL.len()],
+    /// The share of its fit that an item keeps if it is neither new nor taken lately. It is small for news.
+    pub stale: f32,
+}
+
+impl Blend {
+    /// Returns the blend of a domain that has too few users to learn one.
+    #[must_use]
+    pub fn prior(occasion: Occasion) -> Self {
+        // model, vectors, together, texts, recent texts, next, adjacent, orders, popular, rising, new
+        let weights = match occasion {
+            Occasion::Guest => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.5, 0.35, 0.15],
+            Occasion::Profile => [0.15, 0.3, 0.04, 0.02, 0.17, 0.6, 0.12, 0.1, 0.01, 0.02, 0.03],
+            Occasion::Session => [0.1, 0.3, 0.0, 0.0, 0.17, 0.65, 0.12, 0.15, 0.01, 0.02, 0.03],
+            Occasion::InView => [0.1, 0.3, 0.0, 0.0, 0.15, 0.2, 0.6, 0.5, 0.02, 0.02, 0.03],
+        };
+        Self { weights, stale: 0.6 }.normalized()
+    }
+
+    /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.
+    #[must_use]
+    pub fn for_taste(model: ScoreWeights) -> Self {
+        let (vectors, together, texts) = (model.embedding, model.taken_together(), model.texts);
+        let weights = [vectors, 0.3, together, texts, 0.0, 0.0, 0.0, 0.1, 0.0, 0.0, 0.03];
+        Self { weights, stale: 0.9 }.normalized()
+    }
+
+    /// Raises the parts that can find an item today to a share of their prior weight. The cases that a blend was learned
+    /// from may have had no rare item, no new one and no order.
+    #[must_use]
+    pub fn with_minimums(mut self, occasion: Occasion) -> Self {
+        let parts = BlendPart::ALL.into_iter().zip(Self::prior(occasion).weights);
+        for (weight, (part, prior)) in self.weights.iter_mut().zip(parts) {
+            if !part.is_slow() {
+                *weight = weight.max(PRIOR_SHARE_MIN * prior);
+            }
+        }
+        self.normalized()
+    }
+
+    /// Returns the weight of a part.
+    #[must_use]
+    pub fn weight(&self, part: BlendPart) -> f32 {
+        self.weights.get(part as usize).copied().unwrap_or_default()
+    }
+
+    /// Returns the factor of an item's fits. `currency` is 1 for an item that is new or taken right now, and 0 for a
+    /// stale one.
+    #[must_use]
+    #[inline]
+    pub fn fit_factor(&self, currency: f32) -> f32 {
+        self.stale + (1.0 - self.stale) * currency
+    }
+
+    pub(super) fn normalized(self) -> Self {
+        let total = self.weights.iter().sum::<f32>().max(f32::MIN_POSITIVE);
+        Self { weights: self.weights.map(|weight| weight / total), ..self }
+    }
+}
+
+/// The blends of all occasions, in the order of [`Occasion::ALL`].
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Blends(pub [Blend; Occasion::ALL.len()]);
+
+impl Default for Blends {
+    fn default() -> Self {
+        Self(Occasion::ALL.map(Blend::prior))
+    }
+}
+
+impl Blends {
+    /// Returns the blend of an occasion.
+    #[must_use]
+    pub fn get(&self, occasion: Occasion) -> Blend {
+        self.0.get(occasion as usize).copied().unwrap_or_else(|| Blend::prior(occasion))
+    }
+}

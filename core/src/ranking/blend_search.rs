@@ -1,0 +1,234 @@
+//! The search for a blend: a coordinate ascent on how high it ranks the items that users took next.
+//!
+//! The search maximizes the measure itself. A softmax regression mostly fits the candidates that no slate shows.
+
+use std::ops::Range;
+
+use super::{Blend, BlendPart};
+use crate::math::add_scaled;
+
+const PART_COUNT: usize = BlendPart::ALL.len();
+/// The tested weights of one part. All other parts together count 1.
+const WEIGHTS: [f32; 12] = [0.0, 0.01, 0.02, 0.04, 0.07, 0.12, 0.2, 0.3, 0.5, 0.8, 1.5, 4.0];
+const STALE_SHARES: [f32; 7] = [1.0, 0.6, 0.35, 0.2, 0.1, 0.04, 0.01];
+const SWEEPS_MAX: usize = 4;
+/// The cost of leaving the first blend, in hits per squared distance. Few cases then move it little.
+const DISTANCE_COST: f32 = 8.0;
+/// The worth in hits that a part must add if it reads a whole history or searches the model. These take longest.
+const SLOW_PART_COST: f32 = 1.0;
+/// The standard errors that a search gains by chance, since it keeps the best of many tries.
+const CHANCE_ERRORS: f32 = 2.0;
+/// The place at which a hit counts half.
+const SLATE_END: f32 = 22.0;
+/// The worth of a hit at any place of the slate, beside its NDCG.
+const HIT_WORTH: f32 = 0.3;
+
+/// The scores of one candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct PartScores {
+    /// The score by each part, in the order of [`BlendPart::ALL`].
+    pub scores: [f32; PART_COUNT],
+    /// The item's currency, as in [`Blend::fit_factor`].
+    pub currency: f32,
+}
+
+/// The cases of one occasion. In each, a user took one of the candidates next. They are personal data.
+#[derive(Default)]
+pub struct BlendTrial {
+    /// The scores of all candidates, part by part.
+    columns: [Vec<f32>; PART_COUNT],
+    currencies: Vec<f32>,
+    /// The candidates of each case, and the position of the one that was taken.
+    cases: Vec<(Range<usize>, usize)>,
+}
+
+impl BlendTrial {
+    /// Adds a case in which the user took the candidate at `taken`.
+    pub fn add_case(&mut self, candidates: &[PartScores], taken: usize) {
+        let start = self.currencies.len();
+        for candidate in candidates {
+            self.columns.iter_mut().zip(candidate.scores).for_each(|(all, score)| all.push(score));
+            self.currencies.push(candidate.currency);
+        }
+        self.cases.push((start..self.currencies.len(), start + taken));
+    }
+
+    /// Returns the best blend near `prior`. It starts at `rival` instead if that is clearly better.
+    #[must_use]
+    pub fn search_blend(&self, prior: Blend, rival: Option<Blend>) -> Blend {
+        let measure = |blend: &Blend| self.measure(&self.score_all(blend));
+        let first = rival.filter(|rival| measure(rival) > measure(&prior) + 1.0).unwrap_or(prior);
+        let judge = |blend: &Blend, scores: &[f32]| {
+            self.measure(scores) - distance_cost(&first, blend) - time_cost(blend)
+        };
+        let mut best = (first, judge(&first, &self.score_all(&first)));
+        for _ in 0..SWEEPS_MAX {
+            let before = best.1;
+            for stale in STALE_SHARES {
+                let tried = Blend { stale, ..best.0 };
+                keep_better(&mut best, tried, judge(&tried, &self.score_all(&tried)));
+            }
+            let parts = BlendPart::ALL.into_iter().zip(&self.columns);
+            for (part, _) in parts.filter(|(_, column)| column.iter().any(|score| *score > 0.0)) {
+                let others = with_weight(best.0, part, 0.0).normalized();
+                let alone = with_weight(Blend { weights: [0.0; PART_COUNT], ..others }, part, 1.0);
+                let (rest, own) = (self.score_all(&others), self.score_all(&alone));
+                for weight in WEIGHTS {
+                    let (tried, mut scores) =
+                        (with_weight(others, part, weight).normalized(), rest.clone());
+                    add_scaled(&mut scores, &own, weight);
+                    keep_better(&mut best, tried, judge(&tried, &scores));
+                }
+            }
+            if best.1 <= before {
+                break;
+            }
+        }
+        move_blend(&first, &best.0, self.trust_gain(&first, &best.0))
+    }
+
+    /// Returns the share of the gain from `first` to `found` that is more than chance.
+    fn trust_gain(&self, first: &Blend, found: &Blend) -> f32 {
+        let (before, after) = (self.score_all(first), self.score_all(found));
+        let gains = self.list_worths(&after).zip(self.list_worths(&before)).map(|(a, b)| a - b);
+        let (gain, variance) =
+            gains.fold((0.0, 0.0), |(sum, squares), gain| (sum + gain, squares + gain * gain));
+        if gain > 0.0 { (1.0 - (CHANCE_ERRORS / gain).powi(2) * variance).max(0.0) } else { 0.0 }
+    }
+
+    fn score_all(&self, blend: &Blend) -> Vec<f32> {
+        let mut scores = vec![0.0; self.currencies.len()];
+        let add_parts = |scores: &mut [f32], is_fit: bool| {
+            for (part, column) in BlendPart::ALL.into_iter().zip(&self.columns) {
+                if part.is_fit() == is_fit && blend.weight(part) > 0.0 {
+                    add_scaled(scores, column, blend.weight(part));
+                }
+            }
+        };
+        add_parts(&mut scores, true);
+        scores
+            .iter_mut()
+            .zip(&self.currencies)
+            .for_each(|(fit, now)| *fit *= blend.fit_factor(*now));
+        add_parts(&mut scores, false);
+        scores
+    }
+
+    fn measure(&self, scores: &[f32]) -> f32 {
+        self.list_worths(scores).sum()
+    }
+
+    /// Returns the worth of each case's hit. An item gets the middle place among its equals.
+    fn list_worths<'a>(&'a self, scores: &'a [f32]) -> impl Iterator<Item = f32> + 'a {
+        let worth = move |(candidates, taken): &(Range<usize>, usize)| {
+            let own = *scores.get(*taken).filter(|own| **own > 0.0)?;
+            let halves = |score: &f32| u32::from(*score > own) + u32::from(*score >= own);
+            let halves =
+                scores.get(candidates.clone())?.iter().map(halves).fold(0, u32::wrapping_add);
+            let place = (halves - 1) as f32 / 2.0;
+            Some((1.0 / (place + 2.0).log2() + HIT_WORTH) / (1.0 + (place / SLATE_END).powi(4)))
+        };
+        self.cases.iter().map(move |case| worth(case).unwrap_or(0.0))
+    }
+}
+
+fn with_weight(mut blend: Blend, part: BlendPart, weight: f32) -> Blend {
+    blend.weights.get_mut(part as usize).into_iter().for_each(|own| *own = weight);
+    blend
+}
+
+/// Returns the blend at `share` of the way from `first` to `found`. A slow part that `found` does without stays out.
+fn move_blend(first: &Blend, found: &Blend, share: f32) -> Blend {
+    if first == found {
+        return *first;
+    }
+    let between = |from: f32, to: f32| ((1.0 - share) * from.sqrt() + share * to.sqrt()).powi(2);
+    let weights = BlendPart::ALL.map(|part| match found.weight(part) {
+        0.0 if part.is_slow() => 0.0,
+        weight => between(first.weight(part), weight),
+    });
+    Blend { weights, stale: between(first.stale, found.stale) }.normalized()
+}
+
+fn keep_better(best: &mut (Blend, f32), tried: Blend, worth: f32) {
+    if worth > best.1 {
+        *best = (tried, worth);
+    }
+}
+
+fn time_cost(blend: &Blend) -> f32 {
+    let used =
+        BlendPart::ALL.into_iter().filter(|part| part.is_slow() && blend.weight(*part) > 0.0);
+    SLOW_PART_COST * used.count() as f32
+}
+
+/// Returns the cost of the Hellinger distance between two blends.
+fn distance_cost(one: &Blend, other: &Blend) -> f32 {
+    let pairs = one.weights.into_iter().zip(other.weights).chain([(one.stale, other.stale)]);
+    DISTANCE_COST * pairs.map(|(a, b)| (a.sqrt() - b.sqrt()).powi(2)).sum::<f32>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::learning::ScoreWeights;
+    use crate::ranking::Occasion;
+    use crate::rng::SplitMix64;
+
+    /// Returns cases with random scores, in which users take the candidate that `appeal` likes best.
+    fn trial(cases: usize, appeal: impl Fn(&PartScores) -> f32) -> BlendTrial {
+        let (mut trial, mut rng) = (BlendTrial::default(), SplitMix64::new(7));
+        let mut draw = || (rng.next_f64() as f32).powi(3);
+        for _ in 0..cases {
+            let mut candidate =
+                |_| PartScores { scores: [0; PART_COUNT].map(|_| draw()), currency: draw() };
+            let candidates: Vec<_> = (0..100).map(&mut candidate).collect();
+            let taken =
+                (0..100).max_by(|a, b| appeal(&candidates[*a]).total_cmp(&appeal(&candidates[*b])));
+            trial.add_case(&candidates, taken.unwrap());
+        }
+        trial
+    }
+
+    #[test]
+    fn a_news_site_learns_that_stale_items_are_worthless() {
+        let next_and_current =
+            |item: &PartScores| item.scores[BlendPart::Next as usize] * item.currency;
+        let blend =
+            trial(300, next_and_current).search_blend(Blend::prior(Occasion::Session), None);
+        assert!(blend.stale <= 0.1 && blend.weight(BlendPart::Next) > 0.6, "{blend:?}");
+    }
+
+    #[test]
+    fn histories_without_order_are_ranked_by_taste() {
+        let taste = Some(Blend::for_taste(ScoreWeights::DEFAULT));
+        let blend = trial(300, |item| item.scores[BlendPart::Model as usize])
+            .search_blend(Blend::prior(Occasion::Profile), taste);
+        assert!(
+            blend.weight(BlendPart::Model) > 0.7 && blend.weight(BlendPart::Next) < 0.05,
+            "{blend:?}"
+        );
+    }
+
+    #[test]
+    fn a_gain_by_chance_leaves_the_prior() {
+        let prior = Blend::prior(Occasion::Session);
+        // The users follow a part that the search can't see.
+        let mut trial = trial(300, |item| item.scores[BlendPart::Texts as usize]);
+        trial.columns[BlendPart::Texts as usize].fill(0.0);
+        let blend = trial.search_blend(prior, None);
+        assert!(
+            (blend.weight(BlendPart::Next) - prior.weight(BlendPart::Next)).abs() < 0.1,
+            "{blend:?}"
+        );
+    }
+
+    #[test]
+    fn no_case_leaves_the_prior_and_one_case_hardly_moves_it() {
+        let prior = Blend::prior(Occasion::InView);
+        assert_eq!(BlendTrial::default().search_blend(prior, None), prior);
+        let blend =
+            trial(1, |item| item.scores[BlendPart::Popular as usize]).search_blend(prior, None);
+        assert!(blend.weight(BlendPart::Adjacent) > 0.15, "{blend:?}");
+    }
+}

@@ -1,0 +1,107 @@
+//! A made-up news site. Its articles fade within three days, and its readers have topics and follow links.
+
+use bailiwick_core::rng::SplitMix64;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::v1;
+
+use super::history::{ReplayEvent, ReplayHistory};
+
+const DAYS: i64 = 24;
+const ARTICLES_PER_DAY: i64 = 30;
+const LIFE_MS: i64 = 3 * DAY_MS;
+const HALF_LIFE_MS: f64 = 0.5 * DAY_MS as f64;
+const TOPICS: usize = 8;
+const READERS: usize = 3000;
+const VISITS_PER_DAY: i64 = 800;
+/// The chance that a visit goes on after an article, and that the reader then follows the article's link.
+const STAY_CHANCE: f64 = 0.72;
+const LINK_CHANCE: f64 = 0.25;
+/// The factors by which a reader prefers their own two topics, and the topic of the article before.
+const OWN_TOPIC_FACTOR: f64 = 4.0;
+const SAME_TOPIC_FACTOR: f64 = 2.0;
+
+struct Article {
+    published: i64,
+    topic: usize,
+    appeal: f64,
+    /// The latest earlier article of the topic.
+    link: Option<usize>,
+}
+
+pub(super) fn make_history(seed: u64) -> ReplayHistory {
+    let mut rng = SplitMix64::new(seed);
+    let mut articles: Vec<Article> = Vec::new();
+    for number in 0..DAYS * ARTICLES_PER_DAY {
+        let topic = rng.next_index(TOPICS);
+        let link = articles.iter().rposition(|earlier| earlier.topic == topic);
+        let appeal = (3.0 * rng.next_f64()).exp();
+        articles.push(Article {
+            published: number * DAY_MS / ARTICLES_PER_DAY,
+            topic,
+            appeal,
+            link,
+        });
+    }
+    let tastes: Vec<[usize; 2]> =
+        (0..READERS).map(|_| [0; 2].map(|_| rng.next_index(TOPICS))).collect();
+    let (mut read, mut events) = (vec![Vec::new(); READERS], Vec::new());
+    for visit in 0..DAYS * VISITS_PER_DAY {
+        let (reader, mut at) = (rng.next_index(READERS), visit * DAY_MS / VISITS_PER_DAY);
+        let Some((read, taste)) = read.get_mut(reader).zip(tastes.get(reader)) else { continue };
+        let mut before = None;
+        while let Some(article) = choose_article(&articles, (taste, read), before, at, &mut rng) {
+            events.push(ReplayEvent::view(reader as u32, article as u32, at));
+            read.push(article);
+            (before, at) = (articles.get(article), at + 90_000);
+            if rng.next_f64() > STAY_CHANCE {
+                break;
+            }
+        }
+    }
+    let describe = |article: &Article| v1::Item {
+        category: vec![format!("topic {}", article.topic)],
+        ..v1::Item::default()
+    };
+    ReplayHistory {
+        items: articles.iter().map(describe).collect(),
+        user_count: READERS,
+        events,
+        time_scale: 1.0,
+    }
+}
+
+fn choose_article(
+    articles: &[Article],
+    (taste, read): (&[usize; 2], &[usize]),
+    before: Option<&Article>,
+    at: i64,
+    rng: &mut SplitMix64,
+) -> Option<usize> {
+    let [first, end] = [at - LIFE_MS, at]
+        .map(|time| articles.partition_point(|article| article.published <= time));
+    let link =
+        before.and_then(|before| before.link).filter(|link| *link >= first && !read.contains(link));
+    if rng.next_f64() < LINK_CHANCE && link.is_some() {
+        return link;
+    }
+    let weigh = |number: usize| {
+        let article = articles.get(number).filter(|_| !read.contains(&number))?;
+        let own = if taste.contains(&article.topic) { OWN_TOPIC_FACTOR } else { 1.0 };
+        let same = if before.is_some_and(|before| before.topic == article.topic) {
+            SAME_TOPIC_FACTOR
+        } else {
+            1.0
+        };
+        Some((
+            number,
+            article.appeal * own * same * ((article.published - at) as f64 / HALF_LIFE_MS).exp2(),
+        ))
+    };
+    let weights: Vec<_> = (first..end).filter_map(weigh).collect();
+    let mut left = rng.next_f64() * weights.iter().map(|(_, weight)| weight).sum::<f64>();
+    let is_drawn = |(_, weight): &(usize, f64)| {
+        left -= weight;
+        left <= 0.0
+    };
+    weights.into_iter().find(is_drawn).map(|(number, _)| number)
+}

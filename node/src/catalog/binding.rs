@@ -1,0 +1,78 @@
+//! The mapping between the catalog's rows, which differ between nodes, and the item numbers of a model or of lists.
+
+use std::collections::HashMap;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::ranking::RowId;
+
+use crate::models::NumberedItems;
+
+/// A model or lists, with the row of each of their items.
+pub struct RowBinding<T> {
+    value: Arc<T>,
+    row_by_number: Vec<Option<RowId>>,
+    number_by_row: Vec<Option<u32>>,
+}
+
+impl<T: NumberedItems> RowBinding<T> {
+    pub(super) fn new(value: Arc<T>, rows: &HashMap<ItemId, RowId>) -> Self {
+        let row_by_number = vec![None; value.numbering().len()];
+        let number_by_row = vec![None; rows.len()];
+        let mut binding = Self { value: Arc::clone(&value), row_by_number, number_by_row };
+        for (number, item) in (0..).zip(value.numbering().item_ids()) {
+            rows.get(item).into_iter().for_each(|row| binding.bind(number, *row));
+        }
+        binding
+    }
+
+    /// Maps the row of an item that the catalog got later.
+    pub(super) fn add_row(&mut self, item: &ItemId, row: RowId) {
+        if let Some(number) = self.value.numbering().number_of(item) {
+            self.bind(number, row);
+        }
+    }
+
+    fn bind(&mut self, number: u32, row: RowId) {
+        if self.value.is_known(number) {
+            self.number_by_row.resize(self.number_by_row.len().max(row as usize + 1), None);
+            self.number_by_row
+                .get_mut(row as usize)
+                .into_iter()
+                .for_each(|own| *own = Some(number));
+            self.row_by_number
+                .get_mut(number as usize)
+                .into_iter()
+                .for_each(|own| *own = Some(row));
+        }
+    }
+}
+
+impl<T> RowBinding<T> {
+    /// Returns the model or the lists.
+    #[must_use]
+    pub fn shared(&self) -> Arc<T> {
+        Arc::clone(&self.value)
+    }
+
+    /// Returns the number of a row, if its item is known.
+    #[must_use]
+    pub fn row_to_number(&self, row: RowId) -> Option<u32> {
+        *self.number_by_row.get(row as usize)?
+    }
+
+    /// Returns the row of a number, if the catalog has its item.
+    #[must_use]
+    pub fn number_to_row(&self, number: u32) -> Option<RowId> {
+        *self.row_by_number.get(number as usize)?
+    }
+}
+
+impl<T> Deref for RowBinding<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}

@@ -1,0 +1,141 @@
+//! One build of a domain's lists, trends and blends.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::learning::{DomainLists, EventTimeline, TimedHistory, count_test_items};
+use bailiwick_core::policy::{LimitKind, LimitValues};
+use bailiwick_core::ranking::{Blends, ItemLookup as _};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::ListsStamp;
+
+use super::counts::DomainCounts;
+use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
+use crate::models::ServedLists;
+use crate::recommend::BlendLesson;
+use crate::users::read::read_counts;
+use crate::users::release_popular_items;
+
+/// Uploads that follow each other within this time belong together.
+const UPLOAD_GAP_MS: i64 = 10_000;
+
+/// Lists that are not served yet, with the data that they were built from.
+pub(super) struct ListsDraft {
+    /// The lists, with the blends of those before them.
+    pub(super) lists: ServedLists,
+    users: Vec<UserHistory>,
+    counts: DomainCounts,
+    dates: Vec<(UnixMillis, u32)>,
+    k_min: u32,
+}
+
+/// An item with the times of its publication and its first upload.
+type ItemTimes = (ItemId, Option<UnixMillis>, UnixMillis);
+
+impl FederatedLearning {
+    /// Reads all groups and builds the lists and trends. Blocks on the disk, and computes for long.
+    pub(super) fn draft_lists(
+        &self,
+        limits: &LimitValues,
+        stamp: ListsStamp,
+    ) -> Result<ListsDraft, Failure> {
+        let (items, blends) = self.read_catalog();
+        let numbering =
+            Arc::new(ItemNumbering::new(items.iter().map(|(item, ..)| item.clone()).collect()));
+        let (floor, now) = (limits.support_floor(), UnixMillis(stamp.built_ms));
+        let users = self.collect_histories(&numbering, None)?;
+        let groups = self.shard_readers.iter().map(|group| read_counts(&group.reader));
+        let counts = DomainCounts::from_groups(&groups.collect::<Result<Vec<_>, _>>()?, &numbering);
+        let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
+        let lists = DomainLists::build(numbering.len(), &histories, &counts.orders, floor);
+        let lists = lists.map_err(TrainingDataError::from)?;
+        let dates = date_items(&items, &numbering);
+        let timeline =
+            EventTimeline::new(numbering.len(), &histories, dates.clone(), floor.item_min);
+        let newest = timeline.newest_time().max(counts.daily.iter().map(|count| count.day).max());
+        let trends = timeline.trends_at(newest.unwrap_or(now), now, &counts.daily);
+        let is_trainable = |user: &&UserHistory| {
+            user.items.iter().filter(|item| lists.count_users(**item) > 0).count() > 1
+        };
+        let stamp = ListsStamp {
+            trainable_users: users.iter().filter(is_trainable).count() as u32,
+            interactions: users.iter().map(|user| user.items.len() as u64).sum(),
+            ..stamp
+        };
+        let lists = ServedLists { numbering, lists, trends, blends, stamp };
+        Ok(ListsDraft { lists, users, counts, dates, k_min: limits.get(LimitKind::KMin) })
+    }
+
+    /// Returns the items, the latest publication first, and the served blends.
+    fn read_catalog(&self) -> (Vec<ItemTimes>, Blends) {
+        let catalog = self.catalog.view();
+        let items = catalog.newest_rows().filter_map(|row| catalog.metadata(row));
+        let items =
+            items.map(|item| (item.id.clone(), item.published, item.added.unwrap_or_default()));
+        (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
+    }
+
+    /// Builds the lists again without the users' last items, and learns the blends that find these. Computes for long.
+    pub(super) fn learn_blends(&self, draft: &ListsDraft) -> Result<Blends, Failure> {
+        let (numbering, floor) = (Arc::clone(&draft.lists.numbering), draft.lists.lists.floor);
+        let histories: Vec<_> = draft.users.iter().map(UserHistory::timed).collect();
+        let tested = || histories.iter().copied().zip(count_test_items(&histories));
+        let known: Vec<TimedHistory<'_>> =
+            tested().map(|(user, count)| user.without_last(count)).collect();
+        let lists = DomainLists::build(numbering.len(), &known, &draft.counts.orders, floor);
+        let lists = lists.map_err(TrainingDataError::from)?;
+        let groups = self.shard_readers.iter().map(|group| &*group.popularity);
+        let lesson = BlendLesson {
+            timeline: &EventTimeline::new(
+                numbering.len(),
+                &known,
+                draft.dates.clone(),
+                floor.item_min,
+            ),
+            lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
+            cases: tested()
+                .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))
+                .collect(),
+            popular: &release_popular_items(groups, draft.k_min),
+            k_min: draft.k_min,
+        };
+        Ok(lesson.learn_blends(&self.catalog))
+    }
+}
+
+/// Returns the date of each item that has one. Without a publication, an item's first upload counts. The uploads that
+/// first filled the catalog don't, since their items are of any age.
+fn date_items(items: &[ItemTimes], numbering: &ItemNumbering) -> Vec<(UnixMillis, u32)> {
+    let uploads = BTreeSet::from_iter(items.iter().map(|(.., added)| *added));
+    let extend =
+        |end: UnixMillis, next| if next <= end.plus_ms(UPLOAD_GAP_MS) { next } else { end };
+    let filled_at = uploads.into_iter().reduce(extend);
+    let date = |(item, published, added): &ItemTimes| {
+        published
+            .or(Some(*added).filter(|_| Some(*added) > filled_at))
+            .zip(numbering.number_of(item))
+    };
+    items.iter().filter_map(date).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_uploads_date_no_item() {
+        let item = |id: &str, published: Option<i64>, added| {
+            (id.parse().unwrap(), published.map(UnixMillis), UnixMillis(added))
+        };
+        let items = [
+            item("a", None, 1000),
+            item("b", Some(5), 9000),
+            item("c", None, 18_000),
+            item("d", None, 60_000),
+        ];
+        let numbering =
+            ItemNumbering::new(items.iter().map(|(id, ..): &ItemTimes| id.clone()).collect());
+        assert_eq!(date_items(&items, &numbering), [(UnixMillis(5), 1), (UnixMillis(60_000), 3)]);
+    }
+}

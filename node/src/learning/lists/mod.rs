@@ -1,0 +1,167 @@
+//! Keeps the lists of this domain up to date. The node that leads the domain builds them, and the others fetch them.
+//!
+//! ```text
+//! each users group ── histories, counters ──> builder ── SharedLists, pinned ──> the domain's other nodes
+//! ```
+
+mod build;
+mod counts;
+mod transfer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_base::clock::steady_ticks;
+use bailiwick_core::learning::LearningCircle;
+use bailiwick_core::policy::LimitValues;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::ListsStamp;
+use tokio::time::Instant;
+
+use super::{FederatedLearning, UserShardReader};
+use crate::control::is_running;
+
+/// A build counts as at least this long when the pause after it is chosen.
+const BUILD_TIME_MIN: Duration = Duration::from_millis(250);
+/// The longest pause between two builds while events arrive.
+const PAUSE_MAX: Duration = Duration::from_secs(120);
+/// Lists are rebuilt at this age even without events. Users who may no longer be learned from are then in none.
+const LISTS_AGE_MAX: Duration = Duration::from_secs(600);
+/// The blends are learned again at this age, or when the interactions have grown by half.
+const BLENDS_AGE_MAX: Duration = Duration::from_secs(3600);
+/// A node builds its own lists if the leading node gives none for this long. That one may run an earlier release.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// Background task that builds or fetches the lists.
+pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
+    let mut ticks = steady_ticks(learning.pause_after(Duration::ZERO) / 5);
+    let (mut builder, mut fetched_at) = (ListsBuilder::default(), Instant::now());
+    loop {
+        ticks.tick().await;
+        if !learning.leads_domain() {
+            match learning.fetch_lists().await {
+                Ok(()) => (builder, fetched_at) = (ListsBuilder::default(), Instant::now()),
+                Err(failure) => tracing::debug!(%failure, "the lists were not fetched"),
+            }
+            if fetched_at.elapsed() < SILENCE_MAX {
+                continue;
+            }
+        }
+        if let Err(failure) = builder.build_if_due(&learning).await {
+            tracing::warn!(%failure, "the lists could not be built");
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+}
+
+/// The terms of a build. When they change, the lists are built at once, and the blends are learned again.
+#[derive(Clone, PartialEq)]
+struct BuildTerms {
+    /// The latest run that has ended, with its model in service.
+    run: Vec<u8>,
+    model: Option<Vec<u8>>,
+    limits: LimitValues,
+}
+
+struct LatestBuild {
+    terms: BuildTerms,
+    /// The log indexes of the users groups, and that of the catalog.
+    positions: (BTreeMap<String, u64>, u64),
+    ended_at: Instant,
+    pause: Duration,
+}
+
+/// Decides when this node builds.
+#[derive(Default)]
+struct ListsBuilder {
+    latest: Option<LatestBuild>,
+    /// The time at which the blends were learned, and the number of interactions then.
+    blends_learned: Option<(Instant, u64)>,
+}
+
+impl ListsBuilder {
+    async fn build_if_due(&mut self, learning: &Arc<FederatedLearning>) -> Result<(), Failure> {
+        let served = learning.lists_stamp().unwrap_or_default();
+        let terms = learning.read_build_terms(&served);
+        let positions = (learning.read_positions(), learning.catalog.applied_index());
+        let has_same_terms = self.latest.as_ref().is_some_and(|latest| latest.terms == terms);
+        let is_resting = |latest: &LatestBuild| {
+            latest.ended_at.elapsed()
+                < if latest.positions == positions { LISTS_AGE_MAX } else { latest.pause }
+        };
+        if has_same_terms && self.latest.as_ref().is_some_and(is_resting)
+            || learning.require_lease().is_err()
+        {
+            return Ok(());
+        }
+        let built_ms = (learning.clock)().0.max(served.built_ms + 1);
+        learning.confirm_users().await?;
+        let stamp = ListsStamp {
+            built_ms,
+            run: terms.run.clone(),
+            positions: learning.read_positions(),
+            ..served
+        };
+        let outdated_from = match self.blends_learned {
+            Some((at, interactions)) if has_same_terms && at.elapsed() < BLENDS_AGE_MAX => {
+                interactions * 3 / 2 + 1
+            }
+            _ => 0,
+        };
+        let (began, limits) = (Instant::now(), terms.limits.clone());
+        let mut draft =
+            learning.run_blocking(move |learning| learning.draft_lists(&limits, stamp)).await?;
+        let pause = learning.pause_after(began.elapsed());
+        let interactions = draft.lists.stamp.interactions;
+        let learns_blends = interactions >= outdated_from;
+        let serve = move |learning: &FederatedLearning| {
+            if learns_blends {
+                draft.lists.blends = learning.learn_blends(&draft)?;
+            }
+            learning.catalog.serve_lists(Arc::new(draft.lists));
+            Ok(())
+        };
+        learning.run_blocking(serve).await?;
+        if learns_blends {
+            self.blends_learned = Some((Instant::now(), interactions));
+        }
+        self.latest = Some(LatestBuild { terms, positions, ended_at: Instant::now(), pause });
+        Ok(())
+    }
+}
+
+impl FederatedLearning {
+    /// Returns the state that the served lists were built from.
+    pub(crate) fn lists_stamp(&self) -> Option<ListsStamp> {
+        self.catalog.view().served_lists().map(|lists| lists.stamp.clone())
+    }
+
+    /// Returns the strictest limits among the packs of this domain.
+    pub(crate) fn domain_limits(&self) -> LimitValues {
+        self.circle_view().law().meet_limits(&LearningCircle::from_iter([self.domain().clone()]))
+    }
+
+    fn pause_after(&self, build_time: Duration) -> Duration {
+        build_time.max(BUILD_TIME_MIN).div_f64(self.settings.lists_share).min(PAUSE_MAX)
+    }
+
+    fn read_build_terms(&self, served: &ListsStamp) -> BuildTerms {
+        let (view, model) = (self.circle_view(), self.models.served_hash());
+        let is_in_service =
+            view.lawful_models(self.domain()).active.map(|active| active.sha256) == model;
+        let ended = view.latest_run(self.domain()).filter(|run| !is_running(run) && is_in_service);
+        let run = ended.map_or(&served.run, |run| &run.run).clone();
+        BuildTerms { run, model, limits: self.domain_limits() }
+    }
+
+    /// Returns the log index that this node has applied in every users group.
+    fn read_positions(&self) -> BTreeMap<String, u64> {
+        let applied = |rows: &UserShardReader| *rows.reader.watch_applied_index().borrow();
+        self.shard_readers
+            .iter()
+            .map(|rows| (rows.cipher.group().to_string(), applied(rows)))
+            .collect()
+    }
+}

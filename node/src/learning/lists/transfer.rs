@@ -1,0 +1,175 @@
+//! The transfer of lists from their builder to the other nodes of its domain. They touch no disk.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::learning::{DomainLists, HomeNeighbors, ItemNeighbors, ItemTrend, ItemTrends};
+use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::SupportFloor;
+use bailiwick_core::ranking::{Blend, Blends};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget, VerifiedPeer};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedTrend};
+use prost::Message as _;
+use tokio::time::timeout;
+
+use crate::blobs::open_bulk_stream;
+use crate::learning::learner::CALL_TIMEOUT;
+use crate::learning::{FederatedLearning, ItemNumbering};
+use crate::models::ServedLists;
+
+/// The version of the lists and of the meaning of their weights.
+const FORMAT: u32 = 1;
+const CHUNK_BYTES: usize = 1 << 20;
+/// The time after which a silent peer is given up.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl FederatedLearning {
+    /// Sends the served lists to a node of this domain, unless it has them.
+    pub async fn send_lists(
+        self: &Arc<Self>,
+        to: &VerifiedPeer,
+        mut tx: AnySender,
+        mut rx: FrameReceiver,
+    ) {
+        match self.try_send_lists(to, &mut tx, &mut rx).await {
+            Ok(()) => tx.finish(),
+            Err(failure) => {
+                let _ = tx.fail(&failure).await;
+            }
+        }
+    }
+
+    async fn try_send_lists(
+        self: &Arc<Self>,
+        to: &VerifiedPeer,
+        tx: &mut AnySender,
+        rx: &mut FrameReceiver,
+    ) -> Result<(), Failure> {
+        let request = rx.recv().await.map_err(Failure::unavailable)?.unwrap_or_default();
+        let request = ListsRequest::decode(request).map_err(Failure::unavailable)?;
+        if request.format != FORMAT || !to.is_domestic() {
+            return Err(Failure::unavailable("this node has no such lists for the caller"));
+        }
+        let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
+        let Some(lists) = lists.filter(|lists| lists.stamp.built_ms != request.built_ms) else {
+            return Ok(());
+        };
+        let bytes = self.run_blocking(move |_| Ok(lists_to_proto(&lists).encode_to_vec())).await?;
+        for chunk in bytes.chunks(CHUNK_BYTES) {
+            tx.send_pinned(&Pinned::new(self.domain().clone(), chunk))
+                .await
+                .map_err(Failure::unavailable)?;
+        }
+        Ok(())
+    }
+
+    /// Serves the lists of the node that leads the domain, if they are newer.
+    pub(super) async fn fetch_lists(self: &Arc<Self>) -> Result<(), Failure> {
+        let own = self.lists_stamp().unwrap_or_default();
+        let bytes = self.receive_lists(own.built_ms).await?;
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let decode = move |_: &Self| {
+            let lists = SharedLists::decode(bytes.as_slice()).ok().and_then(lists_from_proto);
+            lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
+        };
+        let lists = self.run_blocking(decode).await?;
+        for group in self.groups.users_groups() {
+            let position = lists.stamp.positions.get(&group.id().to_string());
+            // A new leader has older lists until its first build. They may hold a user who is erased.
+            if position < own.positions.get(&group.id().to_string()) {
+                return Ok(());
+            }
+            // The popular items come from this node's own replicas.
+            group.wait_applied(position.copied().unwrap_or_default(), CALL_TIMEOUT).await?;
+        }
+        let serve = move |learning: &Self| {
+            learning.catalog.serve_lists(Arc::new(lists));
+            Ok(())
+        };
+        self.run_blocking(serve).await
+    }
+
+    async fn receive_lists(&self, built_ms: i64) -> Result<Vec<u8>, Failure> {
+        let leader = self.groups.users_groups().next().and_then(|group| group.leader());
+        let (_, leader) = leader.ok_or_else(|| Failure::unavailable("no node leads the domain"))?;
+        let link = self.mesh.get_or_dial(&leader).await.map_err(Failure::unavailable)?;
+        let (mut tx, mut rx) =
+            open_bulk_stream(&link, RpcTarget::without_group(RpcMethod::DomainLists)).await?;
+        tx.send(&ListsRequest { format: FORMAT, built_ms }).await.map_err(Failure::unavailable)?;
+        let mut bytes = Vec::new();
+        loop {
+            let chunk = timeout(CHUNK_TIMEOUT, rx.recv()).await.map_err(Failure::unavailable)?;
+            let Some(chunk) = chunk.map_err(Failure::unavailable)? else { break };
+            bytes.extend_from_slice(&chunk);
+        }
+        tx.finish();
+        Ok(bytes)
+    }
+}
+
+fn lists_to_proto(served: &ServedLists) -> SharedLists {
+    let DomainLists { floor, user_counts, taste, next, adjacent, orders } = &served.lists;
+    let to_trend = |&ItemTrend { item, users, rate, liveliness, novelty }| SharedTrend {
+        item,
+        users,
+        rate,
+        liveliness,
+        novelty,
+    };
+    SharedLists {
+        stamp: Some(served.stamp.clone()),
+        items: served.numbering.item_ids().iter().map(ToString::to_string).collect(),
+        item_support_min: floor.item_min,
+        pair_support_min: floor.pair_min,
+        user_counts: user_counts.clone(),
+        together: taste.together.to_bytes(),
+        filter: taste.filter.to_bytes(),
+        next: next.to_bytes(),
+        adjacent: adjacent.to_bytes(),
+        orders: orders.to_bytes(),
+        trends: served.trends.as_slice().iter().map(to_trend).collect(),
+        blends: served
+            .blends
+            .0
+            .map(|Blend { weights, stale }| SharedBlend { weights: weights.into(), stale })
+            .into(),
+    }
+}
+
+fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
+    let read = ItemNeighbors::from_bytes;
+    let to_trend = |SharedTrend { item, users, rate, liveliness, novelty }| ItemTrend {
+        item,
+        users,
+        rate,
+        liveliness,
+        novelty,
+    };
+    let to_blend =
+        |SharedBlend { weights, stale }| Some(Blend { weights: weights.try_into().ok()?, stale });
+    let items = shared.items.into_iter().map(|item| item.parse().ok());
+    let blends: Vec<Blend> = shared.blends.into_iter().map(to_blend).collect::<Option<_>>()?;
+    Some(ServedLists {
+        numbering: Arc::new(ItemNumbering::new(items.collect::<Option<_>>()?)),
+        lists: DomainLists {
+            floor: SupportFloor {
+                item_min: shared.item_support_min,
+                pair_min: shared.pair_support_min,
+            },
+            user_counts: shared.user_counts,
+            taste: HomeNeighbors {
+                together: read(&shared.together)?,
+                filter: read(&shared.filter)?,
+            },
+            next: read(&shared.next)?,
+            adjacent: read(&shared.adjacent)?,
+            orders: read(&shared.orders)?,
+        },
+        trends: ItemTrends::new(shared.trends.into_iter().map(to_trend).collect()),
+        blends: Blends(blends.try_into().ok()?),
+        stamp: shared.stamp?,
+    })
+}

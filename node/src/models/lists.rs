@@ -1,0 +1,30 @@
+//! The lists of a domain in memory, with its trends and the weights that it ranks by.
+
+use std::sync::Arc;
+
+use bailiwick_core::learning::{DomainLists, ItemTrends};
+use bailiwick_core::ranking::Blends;
+use bailiwick_proto::peer::ListsStamp;
+
+use super::item_numbering::{ItemNumbering, NumberedItems};
+
+/// Everything that a domain learns by counting. One node builds it, and the others fetch it.
+#[derive(Default)]
+pub struct ServedLists {
+    /// The items of the catalog when the lists were built.
+    pub numbering: Arc<ItemNumbering>,
+    /// The lists.
+    pub lists: DomainLists,
+    /// The rising and the new items.
+    pub trends: ItemTrends,
+    /// The weights.
+    pub blends: Blends,
+    /// The state that all this was built from.
+    pub stamp: ListsStamp,
+}
+
+impl NumberedItems for ServedLists {
+    fn numbering(&self) -> &ItemNumbering {
+        &self.numbering
+    }
+}

@@ -1,0 +1,185 @@
+//! Learns the blends of a domain from its users' last items.
+//!
+//! Each last item is asked for with the sources that serve requests. The lists have not seen it, and the trends are
+//! those of its moment. So a news site finds that stale items are worthless, and a bookshop that they are not.
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::learning::{EventTimeline, ItemTrends, TimedHistory};
+use bailiwick_core::policy::{AlgorithmVariant, Signal};
+use bailiwick_core::ranking::{
+    Blend, BlendPart, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter,
+    ExpiryFilter, ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
+};
+
+use super::evidence::Evidence;
+use super::fit::FitKind;
+use super::history::PastInteraction;
+use super::plan::RankingPlan;
+use super::seeds::SeedItems;
+use super::sources::PopularSource;
+use super::trending::TrendSource;
+use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
+use crate::models::ServedLists;
+use crate::users::EventKind;
+
+/// With fewer cases the priors stay.
+const CASES_MIN: usize = 50;
+/// The last items of a history that stand for a session.
+const SESSION_ITEMS: usize = 5;
+/// Cases within this time share their trends. Served trends are a few minutes old too.
+const TREND_AGE_MS: i64 = 5 * 60 * 1000;
+
+/// The data from which a domain learns its blends.
+pub(crate) struct BlendLesson<'a> {
+    /// The lists without the cases' items.
+    pub(crate) lists: Arc<ServedLists>,
+    /// The events without the cases' items.
+    pub(crate) timeline: &'a EventTimeline,
+    /// The histories whose last item is a case.
+    pub(crate) cases: Vec<TimedHistory<'a>>,
+    pub(crate) popular: &'a [(ItemId, f64)],
+    pub(crate) k_min: u32,
+}
+
+/// Drops the items that nobody had taken yet at a case's moment. They may not have existed.
+struct LaterItemsFilter<'a> {
+    lists: &'a RowBinding<ServedLists>,
+    timeline: &'a EventTimeline,
+    moment: UnixMillis,
+}
+
+impl CandidateFilter for LaterItemsFilter<'_> {
+    fn name(&self) -> &'static str {
+        "later"
+    }
+
+    fn is_allowed(&self, row: RowId, item: &ItemMetadata) -> bool {
+        item.published.is_some()
+            || !self
+                .lists
+                .row_to_number(row)
+                .is_some_and(|item| self.timeline.is_later(item, self.moment))
+    }
+}
+
+impl BlendLesson<'_> {
+    /// Returns the blends that rank the cases' items best. Computes for long.
+    pub(crate) fn learn_blends(mut self, catalog: &ItemCatalog) -> Blends {
+        if self.cases.len() < CASES_MIN {
+            return Blends::default();
+        }
+        self.cases.sort_by_key(|case| case.times.last());
+        let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
+        let mut trials = Occasion::ALL.map(|_| BlendTrial::default());
+        let (mut trends, mut trends_until) = (ItemTrends::default(), UnixMillis(i64::MIN));
+        for case in &self.cases {
+            let Some(&moment) = case.times.last() else { continue };
+            if moment > trends_until {
+                trends = self.timeline.trends_at(moment, moment, &[]);
+                trends_until = moment.plus_ms(TREND_AGE_MS);
+            }
+            // Writers wait for a view, so each case has its own.
+            let catalog = catalog.view();
+            let (floor, k_min) = (self.lists.lists.floor, self.k_min);
+            let evidence = Evidence {
+                catalog: &catalog,
+                lists: Some(&lists),
+                trends: Some(&trends),
+                floor,
+                k_min,
+            };
+            for (occasion, trial) in Occasion::ALL.into_iter().zip(&mut trials) {
+                if let Some((candidates, taken)) = self.ask_case(&evidence, occasion, *case) {
+                    trial.add_case(&candidates, taken);
+                }
+            }
+        }
+        let catalog = catalog.view();
+        let model = catalog.served_model().map(|model| model.embeddings().score_weights());
+        drop(catalog);
+        Blends(Occasion::ALL.map(|occasion| {
+            let (prior, taste) =
+                (Blend::prior(occasion), model.filter(|_| occasion == Occasion::Profile));
+            let trial = trials.get(occasion as usize);
+            trial.map_or(prior, |trial| {
+                trial.search_blend(prior, taste.map(Blend::for_taste)).with_minimums(occasion)
+            })
+        }))
+    }
+
+    /// Returns the scores of a case's candidates, and the place of the item that the user took, if it is among them.
+    fn ask_case(
+        &self,
+        evidence: &Evidence<'_>,
+        occasion: Occasion,
+        case: TimedHistory<'_>,
+    ) -> Option<(Vec<PartScores>, usize)> {
+        let (lists, (taken, moment)) = (evidence.lists?, case.events().next_back()?);
+        let taken = lists.number_to_row(taken)?;
+        let seeds = build_seeds(occasion, case.without_last(1), moment, lists, evidence.catalog);
+        // A request without a token does not say what the user took before.
+        let seen = seeds.items.iter().map(|seed| seed.row).collect();
+        let filters: [Box<dyn CandidateFilter>; 3] = [
+            Box::new(ExpiryFilter { now: moment }),
+            Box::new(LaterItemsFilter { lists, timeline: self.timeline, moment }),
+            Box::new(ExcludedRowsFilter { reason: "seen", rows: seen }),
+        ];
+        let rules = RankingRequest {
+            granted_signals: AlgorithmVariant::ProfileStandard.required_signals(),
+            limit: 20,
+            constraints: Default::default(),
+            objectives: Default::default(),
+            exploration: Default::default(),
+        };
+        let plan = RankingPlan::new(evidence, vec![seeds], None);
+        let sources = plan.build_blend_sources(&Blends::default(), self.popular);
+        let candidates = collect_scores(&rules, &sources, &filters, evidence.catalog);
+        let place = candidates.iter().position(|candidate| candidate.row == taken)?;
+        Some((candidates.iter().map(|candidate| to_part_scores(&plan, candidate)).collect(), place))
+    }
+}
+
+fn build_seeds(
+    occasion: Occasion,
+    before: TimedHistory<'_>,
+    moment: UnixMillis,
+    lists: &RowBinding<ServedLists>,
+    catalog: &CatalogView<'_>,
+) -> SeedItems {
+    let last_rows = |count: usize| {
+        let last = before.items.iter().skip(before.items.len().saturating_sub(count));
+        Vec::from_iter(last.filter_map(|item| lists.number_to_row(*item)))
+    };
+    match occasion {
+        Occasion::Guest => SeedItems::from_viewed_item(None),
+        Occasion::InView => SeedItems::from_viewed_item(last_rows(1).pop()),
+        Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
+        Occasion::Profile => {
+            let to_interaction = |(item, at): (u32, UnixMillis)| {
+                let item = lists.numbering.item_ids().get(item as usize)?.clone();
+                Some(PastInteraction { item, kind: EventKind::View, weight: 1.0, at })
+            };
+            let history: Vec<_> = before.events().filter_map(to_interaction).collect();
+            SeedItems::from_history(Signal::Behavior, history.iter(), catalog, moment)
+        }
+    }
+}
+
+fn to_part_scores(plan: &RankingPlan<'_>, candidate: &Candidate) -> PartScores {
+    let currency = plan.evidence.currency(candidate.row, plan.trend_share);
+    let mut parts = PartScores { currency, ..PartScores::default() };
+    for score in &candidate.source_scores {
+        let part = match score.source {
+            PopularSource::NAME => Some(BlendPart::Popular),
+            TrendSource::RISING => Some(BlendPart::Rising),
+            TrendSource::NEW => Some(BlendPart::New),
+            name => FitKind::from_name(name).map(|kind| kind.part),
+        };
+        part.and_then(|part| parts.scores.get_mut(part as usize))
+            .into_iter()
+            .for_each(|own| *own = score.score);
+    }
+    parts
+}

@@ -1,0 +1,138 @@
+//! Tests that slates follow the last item, from the first day, and tell of nobody.
+
+use bailiwick_ann::{Metric, VectorSpace};
+use bailiwick_core::learning::{ItemTrend, ItemTrends};
+
+use super::*;
+
+/// Returns a catalog whose users went through the items 0 to 29, or 100 to 129.
+fn two_series() -> ServedLists {
+    let series = |first: u32| std::iter::repeat_n(Vec::from_iter(first..first + 30), 6);
+    lists_of(&Vec::from_iter(series(0).chain(series(100))))
+}
+
+fn with_lists(lists: ServedLists) -> ItemCatalog {
+    let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).collect());
+    catalog.serve_lists(Arc::new(lists));
+    catalog
+}
+
+fn viewing(item: &str) -> v1::RecommendRequest {
+    let context = v1::RequestContext { item: Some(item.into()), ..Default::default() };
+    v1::RecommendRequest { context: Some(context), ..Default::default() }
+}
+
+fn session(items: &[u32]) -> v1::RecommendRequest {
+    v1::RecommendRequest {
+        session: items.iter().map(|item| name(*item).to_string()).collect(),
+        ..Default::default()
+    }
+}
+
+fn in_order(items: &[u32]) -> UserHistory {
+    let behavior = items.iter().zip(0..).map(|(item, at)| like(name(*item), at)).collect();
+    UserHistory { behavior, ..UserHistory::default() }
+}
+
+fn rows(catalog: &ItemCatalog, history: &UserHistory, asked: v1::RecommendRequest) -> Vec<RowId> {
+    answer(&catalog.view(), history, asked).items.iter().map(|item| item.row).collect()
+}
+
+#[test]
+fn the_last_click_weighs_most_in_a_profile_and_in_a_session() {
+    let catalog = with_lists(two_series());
+    for (taken, next) in [([10, 110], 111), ([110, 10], 11)] {
+        assert_eq!(rows(&catalog, &in_order(&taken), session(&[]))[0], next);
+        assert_eq!(rows(&catalog, &liked(&[]), session(&taken))[0], next);
+    }
+    assert_eq!(
+        rows(&catalog, &liked(&[]), session(&[10; 200])),
+        rows(&catalog, &liked(&[]), session(&[10]))
+    );
+}
+
+#[test]
+fn the_item_in_view_chooses_the_slate_and_the_profile_only_orders_it() {
+    let catalog = with_lists(two_series());
+    let guest = rows(&catalog, &liked(&[]), viewing("0005"));
+    let known = rows(&catalog, &in_order(&[110, 111, 112, 22]), viewing("0005"));
+    assert_eq!(BTreeSet::from_iter(&guest), BTreeSet::from_iter(&known));
+    let place = |slate: &[RowId]| slate.iter().position(|row| *row == 19).unwrap();
+    assert!(known[0] == 6 && place(&known) < place(&guest), "{guest:?} {known:?}");
+}
+
+#[test]
+fn an_item_in_view_that_is_unknown_or_stands_alone_leaves_the_slate_to_the_profile() {
+    let catalog = with_lists(two_series());
+    for item in ["gone", "0300"] {
+        assert_eq!(rows(&catalog, &in_order(&[110]), viewing(item))[0], 111);
+    }
+}
+
+#[test]
+fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
+    let kettle = |number, title: &str| v1::Item { title: title.into(), ..item(number) };
+    let kettles = [kettle(ITEMS, "Copper kettle small"), kettle(ITEMS + 1, "Copper kettle large")];
+    let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).chain(kettles).collect());
+    assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
+    let (view, history) = (catalog.view(), liked(&[]));
+    let shown = items_to_proto(&ranked(&view, &history), &view, &history, HistoryDisclosure::Named);
+    assert!(shown.iter().all(|item| item.why[0].key == "catalog"), "no editor chose them");
+    assert!(shown.iter().filter(|shown| shown.item.as_str() < "0040").count() < 10);
+}
+
+#[test]
+fn a_model_of_an_earlier_release_is_masked_below_the_floor() {
+    let catalog = with_lists(two_series());
+    let by_model = |item: &str| {
+        let ranking = answer(&catalog.view(), &liked(&[]), viewing(item)).items.into_iter();
+        let scored = ranking
+            .filter(|item| item.contributions.iter().any(|(score, _)| score.source == "in_view"));
+        Vec::from_iter(scored.map(|item| item.row))
+    };
+    serve_model(&catalog, 5);
+    assert!(by_model("0300").iter().any(|row| *row > 200));
+    serve_model(&catalog, 0);
+    assert!(by_model("0300").is_empty());
+    let common = by_model("0005");
+    assert!(!common.is_empty() && common.iter().all(|row| row % 100 < 30 && *row < 200));
+}
+
+/// The items 100 to 129 are today's, and stale items count little.
+#[test]
+fn a_returning_reader_gets_today_s_items_but_the_archive_keeps_its_neighbors() {
+    let today = (100..130).map(|item| ItemTrend {
+        item,
+        users: 30,
+        rate: 9.0,
+        liveliness: 0.5,
+        novelty: 0.0,
+    });
+    let news = |occasion| {
+        let mut blend = Blend { stale: 0.05, ..Blend::prior(occasion) };
+        blend.weights[bailiwick_core::ranking::BlendPart::Rising as usize] = 0.2;
+        blend
+    };
+    let (trends, blends) = (ItemTrends::new(today.collect()), Blends(Occasion::ALL.map(news)));
+    let catalog = with_lists(ServedLists { trends, blends, ..two_series() });
+    assert!(rows(&catalog, &in_order(&[4, 5]), session(&[])).iter().all(|row| *row >= 100));
+    assert!(rows(&catalog, &liked(&[]), viewing("0005")).iter().all(|row| *row < 30));
+}
+
+/// All vectors share most of their direction, as those of a text model do. Item 0 has nothing else.
+#[test]
+fn an_item_near_the_mean_of_all_vectors_is_not_near_to_every_item() {
+    let describe = |number: u32| {
+        let mut vector = vec![0.0; 24];
+        vector[0] = 5.0;
+        if number > 0 {
+            (vector[1 + number as usize % 4], vector[5 + number as usize % 19]) = (1.0, 2.0);
+        }
+        v1::Item { vector, ..item(number) }
+    };
+    let space = VectorSpace::new("default", 24, Metric::Cosine).unwrap();
+    let catalog = ItemCatalog::standalone(Some(&space), (0..380).map(describe).collect());
+    let shown =
+        rows(&catalog, &liked(&[]), v1::RecommendRequest { limit: Some(60), ..viewing("0001") });
+    assert!(shown.iter().all(|row| row % 4 == 1 || row % 19 == 1), "{shown:?}");
+}

@@ -1,0 +1,59 @@
+//! The sources of the items that rise now, and of the new ones.
+
+use bailiwick_core::policy::{Signal, SignalSet};
+use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceError, SourceScore};
+
+use super::evidence::Evidence;
+
+/// One list of the domain's trends.
+pub(super) struct TrendSource<'a> {
+    name: &'static str,
+    evidence: &'a Evidence<'a>,
+    /// The factor of all scores.
+    share: f32,
+}
+
+impl<'a> TrendSource<'a> {
+    pub(super) const RISING: &'static str = "rising";
+    pub(super) const NEW: &'static str = "new";
+
+    pub(super) fn build_both(evidence: &'a Evidence<'a>, trend_share: f32) -> [Self; 2] {
+        [(Self::RISING, trend_share), (Self::NEW, 1.0)].map(|(name, share)| Self {
+            name,
+            evidence,
+            share,
+        })
+    }
+}
+
+impl CandidateSource for TrendSource<'_> {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Novelty needs the signal too, because the domain's events date the items.
+    fn required_signals(&self) -> SignalSet {
+        [Signal::Aggregate].into_iter().collect()
+    }
+
+    fn find_candidates(
+        &self,
+        wanted: usize,
+        filter: &RowFilter<'_>,
+    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
+        let Evidence { lists: Some(lists), trends: Some(trends), k_min, .. } = *self.evidence
+        else {
+            return Ok(Vec::new());
+        };
+        let (ranked, signal): (Box<dyn Iterator<Item = (u32, f32)>>, _) = match self.name {
+            Self::RISING => (Box::new(trends.list_rising(k_min)), Signal::Aggregate),
+            _ => (Box::new(trends.list_new()), Signal::Catalog),
+        };
+        let to_candidate = |(item, score): (u32, f32)| {
+            let row = lists.number_to_row(item).filter(|row| filter.allows(*row))?;
+            let (source, score) = (self.name, self.share * score);
+            Some((row, SourceScore { source, signal: Some(signal), score, explanation_item: None }))
+        };
+        Ok(ranked.take_while(|_| self.share > 0.0).filter_map(to_candidate).take(wanted).collect())
+    }
+}
