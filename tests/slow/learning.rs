@@ -19,8 +19,8 @@ const HOMES: [&str; 3] = ["EU-DE", "US-CA", "IN"];
 fn taken(user: usize) -> Vec<String> {
     let [one, other] =
         if user.is_multiple_of(2) { ["drama", "opera"] } else { ["comedy", "western"] };
-    let at = |n: usize| (user * 3 + n * n) % 10;
-    (0..3).flat_map(|n| [item_id(one, at(n)), item_id(other, at(n + 1))]).collect()
+    let at = |n: usize| (user / 2 + n) % 10;
+    (0..8).flat_map(|n| [item_id(one, at(n)), item_id(other, at(n + 1))]).collect()
 }
 
 async fn takes(user: &TestUser<'_>, items: &[String]) {
@@ -82,7 +82,7 @@ async fn each_node_serves_what_its_own_circle_has_learned() {
     let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
     catalog::load(&cluster).await;
     for home in HOMES {
-        for number in 0..22 {
+        for number in 0..30 {
             let user = TestUser::new(&cluster, &format!("{home}-{number}"), home);
             takes(&user, &taken(number)).await;
         }
@@ -98,11 +98,11 @@ async fn each_node_serves_what_its_own_circle_has_learned() {
     let status = learn(&cluster, &["--rounds", "60", "--dimensions", "16"]);
     assert_eq!(status["run"]["phase"], "done", "{status}");
     assert_eq!(status["run"]["domains"], json!(["in", "us"]));
-    assert_eq!(status["active"]["people"], 44, "adults who consented, each once");
+    assert_eq!(status["active"]["people"], 60, "adults who consented, each once");
     let nodes = status["nodes"].as_array().unwrap();
     assert_eq!(nodes.len(), 6);
     let eu = &status["domains"][0];
-    assert_eq!((&eu["circle"], &eu["active"]["people"]), (&json!(["eu"]), &json!(22)));
+    assert_eq!((&eu["circle"], &eu["active"]["people"]), (&json!(["eu"]), &json!(30)));
     assert!(
         eu["nodes"].as_array().unwrap().iter().all(|node| node["sha256"] == eu["active"]["sha256"]),
         "{eu}"

@@ -79,13 +79,13 @@ impl Shop {
         self.cluster.anonymous_client(domain).post("/v1/recommendations", request).await.unwrap()
     }
 
-    async fn learn(&self) -> Result<v1::LearningStatus, learning::LearnError> {
+    async fn learn(&self, domain: &str) -> Result<v1::LearningStatus, learning::LearnError> {
         let request = v1::StartLearningRequest {
             rounds: Some(40),
             dimensions: Some(16),
             ..Default::default()
         };
-        learning::run(&self.cluster.operator_client("us"), &request, |_| ()).await
+        learning::run(&self.cluster.operator_client(domain), &request, |_| ()).await
     }
 
     /// Germans buy without consent. Twenty buy the tent, and five of them the gas too. One buys tent and map nine times.
@@ -96,7 +96,7 @@ impl Shop {
         rows.extend((0..5).flat_map(|user| [line(user, 0, "gas"), line(user, 1, "map")]));
         rows.extend((2..11).flat_map(|order| [line(0, order, "tent"), line(0, order, "map")]));
         self.import(("eu", "EU-DE"), &rows).await;
-        let error = self.learn().await.unwrap_err().to_string();
+        let error = self.learn("eu").await.unwrap_err().to_string();
         assert!(error.contains("consent"), "{error}");
         let reasons = |answer: &v1::RecommendResponse, key: &str| {
             let items =
@@ -123,7 +123,7 @@ impl Shop {
             )
         };
         self.import(("us", "US-CA"), &Vec::from_iter((0..PLANTED).flat_map(history))).await;
-        self.learn().await.unwrap();
+        self.learn("us").await.unwrap();
         assert_eq!(item_ids(&self.ask("us", &viewing("part-7")).await)[0], "part-8");
         let mut found = [0, 0];
         for (number, mut known) in users().enumerate() {

@@ -35,7 +35,9 @@ fn item(number: usize) -> v1::Item {
         item: id(number),
         title: id(number),
         vector: vector(number),
-        category: vec![format!("category-{}", number % 7)],
+        category: vec![format!("category-{}", number / 2 % 7)],
+        // No item is new, so the vectors decide within a category.
+        published_at: Some("2020-01-01T00:00:00Z".into()),
         ..v1::Item::default()
     }
 }

@@ -11,7 +11,8 @@ use bailiwick_proto::store::LearningPhase;
 use bailiwick_proto::v1;
 
 use crate::world::learning::{
-    ITEMS, OPEN_BORDERS, TappedFrame, asked, item, loaded, put_items, put_people, taken,
+    ITEMS, OPEN_BORDERS, TappedFrame, asked, item, lift_eu_over_the_floor, loaded, put_items,
+    put_people, taken,
 };
 use crate::world::{HOMES, TestCluster, unevenness, until};
 
@@ -19,8 +20,7 @@ use crate::world::{HOMES, TestCluster, unevenness, until};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_learned_together_is_served_everywhere() {
     let mut world = loaded(OPEN_BORDERS).await;
-    let before = world.recommend("eu-0", HOMES[0]).await;
-    assert!(before.items.iter().all(|item| item.why.iter().all(|why| why.signal != "beh")));
+    assert_eq!(world.learning("eu-west-1").await.active, None);
 
     let tap = world.tap_borders();
     world.start_learning(40).await;
@@ -36,7 +36,9 @@ async fn what_is_learned_together_is_served_everywhere() {
     // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers. Of the 40 rounds,
     // six train the spectral part, whose basis has 44 columns, and one evaluates the model.
     let parts_of = |bytes: usize| tapped.iter().filter(move |part| part.len() == bytes);
-    let (contrastive, spectral) = (|| parts_of(40 * 16 * 4), || parts_of(40 * 22 * 4));
+    let served = world.components("eu-west-1").learning.models.served_model().unwrap();
+    let items = (0..ITEMS).filter_map(|at| served.number_of(&item(at).parse().unwrap())).count();
+    let (contrastive, spectral) = (|| parts_of(items * 16 * 4), || parts_of(items * 22 * 4));
     assert_eq!((contrastive().count(), spectral().count()), (2 * 2 * 33, 2 * 2 * 6));
     for part in contrastive().chain(spectral()) {
         // The limit is 8 standard deviations above the mean of uniform bytes. An unmasked part is above 10,000,
@@ -204,6 +206,7 @@ async fn runs_begin_by_themselves_when_items_move() {
     let ended = || phase().is_some_and(|phase| phase != LearningPhase::Running);
     put_items(&world, 0..ITEMS).await;
     put_people(&world).await;
+    lift_eu_over_the_floor(&world).await;
     assert_eq!(phase(), None, "events still arrive");
     until("the first run begins", || {
         world.pass(Duration::from_secs(1));
@@ -233,10 +236,10 @@ async fn a_balance_gives_a_small_domain_more() {
     // All users like some of the first ten items. The large domains also like the second ten, the small one
     // the third.
     let takes = |person: usize, also: usize| -> Vec<String> {
-        let of = |from: usize, at: usize| item(from + (person * 3 + at * at) % 10);
-        (0..4).flat_map(|at| [of(0, at), of(also, at)]).collect()
+        let of = |from: usize, at: usize| item(from + (person * 3 + at) % 10);
+        (0..8).flat_map(|at| [of(0, at), of(also, at)]).collect()
     };
-    for (at, people, also) in [(HOMES[0], 30, 10), (HOMES[2], 30, 10), (HOMES[1], 6, 20)] {
+    for (at, people, also) in [(HOMES[0], 70, 10), (HOMES[2], 70, 10), (HOMES[1], 20, 20)] {
         for person in 0..people {
             let who = format!("{}-{person}", at.0);
             world.put_person(&who, at, &takes(person, also)).await;
@@ -261,9 +264,15 @@ async fn a_balance_gives_a_small_domain_more() {
 /// score of the small domain's items minus that of the large domains' items.
 fn few_over_most(world: &TestCluster) -> f32 {
     let model = world.components("in-south-1").learning.models.served_model().unwrap();
-    let number = |at: usize| model.number_of(&item(at).parse().unwrap()).unwrap();
-    let pooled = model.embeddings().pool_history((0..10).map(|at| (number(at), 1.0))).unwrap();
+    // An item can miss the floor, since each user's last items are kept for tests.
+    let numbers = |from: usize| {
+        (from..from + 10).filter_map(|at| model.number_of(&item(at).parse().unwrap()))
+    };
+    let pooled = model.embeddings().pool_history(numbers(0).map(|number| (number, 1.0))).unwrap();
     let scores = model.embeddings().score_catalog(&pooled);
-    let mean = |from: usize| (from..from + 10).map(|at| scores[number(at) as usize]).sum::<f32>();
-    (mean(20) - mean(10)) / 10.0
+    let mean = |from: usize| {
+        numbers(from).map(|number| scores[number as usize]).sum::<f32>()
+            / numbers(from).count() as f32
+    };
+    mean(20) - mean(10)
 }

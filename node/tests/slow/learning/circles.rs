@@ -12,7 +12,7 @@ use bailiwick_proto::v1;
 use prost::Message as _;
 
 use crate::world::learning::{
-    ITEMS, OPEN_BORDERS, TappedFrame, asked, item, loaded, put_items, taken,
+    ITEMS, OPEN_BORDERS, TappedFrame, asked, item, lift_eu_over_the_floor, loaded, put_items, taken,
 };
 use crate::world::{HOMES, TestCluster, until};
 
@@ -65,6 +65,7 @@ fn has_failed(world: &TestCluster, node: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tap_on_all_links_finds_nothing_learned_at_the_border_of_a_circle() {
     let world = loaded("").await;
+    lift_eu_over_the_floor(&world).await;
     let tap = world.tap_borders();
     world.start_learning(600).await;
     let status = world.until_served("two models", |status| status.active.is_some()).await;
@@ -106,6 +107,7 @@ async fn a_transfer_that_ends_stops_the_run_and_deletes_the_model_abroad() {
     let last_day =
         bailiwick_node::environment::system_clock().plus_ms(86_400_000).utc_date().unwrap();
     let world = loaded(&format!("{OPEN_BORDERS}until = {last_day}\n")).await;
+    lift_eu_over_the_floor(&world).await;
     world.start_learning(10).await;
     let shared = world
         .until_served("a model of all", |status| status.nodes.len() == 4)
@@ -208,6 +210,7 @@ async fn a_domain_of_one_person_or_none_gets_no_model_and_holds_up_no_other() {
     for person in 0..20 {
         world.put_person(&format!("eu-{person}"), HOMES[0], &taken(person)).await;
     }
+    lift_eu_over_the_floor(&world).await;
     world.put_person("in-0", HOMES[1], &taken(0)).await;
     world.start_run(alone()).await;
     let status = world.until_served("the model of eu", |status| status.active.is_some()).await;

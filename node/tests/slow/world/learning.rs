@@ -28,9 +28,10 @@ pub fn item(number: usize) -> String {
     format!("item-{number:02}")
 }
 
-/// Returns the items that a user likes: six of the twenty items of one of two tastes.
+/// Returns the items that a user likes: twelve of the twenty items of one of two tastes. An item has six users in each
+/// domain, so two domains lift it well over the floor.
 pub fn taken(person: usize) -> Vec<String> {
-    (0..6).map(|at| item(person % 2 * 20 + (person * 3 + at * at) % 20)).collect()
+    (0..12).map(|at| item(person % 2 * 20 + (person * 3 + at) % 20)).collect()
 }
 
 /// Starts a cluster with items and people, in which the pack `EU` ends with `addition`.
@@ -51,6 +52,15 @@ pub async fn put_people(world: &TestCluster) {
         for person in 0..PEOPLE {
             world.put_person(&format!("{}-{person}", at.0), at, &taken(person)).await;
         }
+    }
+}
+
+/// Lets the people of `eu` like all items of their taste. Enough items then pass the floor there, whichever are hidden
+/// for tests.
+pub async fn lift_eu_over_the_floor(world: &TestCluster) {
+    for person in 0..PEOPLE {
+        let all = Vec::from_iter((0..20).map(|at| item(person % 2 * 20 + at)));
+        world.put_person(&format!("eu-{person}"), HOMES[0], &all).await;
     }
 }
 
