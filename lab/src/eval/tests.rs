@@ -97,10 +97,10 @@ fn a_small_split_goes_through_a_cluster() {
     let directory = tempfile::tempdir().unwrap();
     // Users go to the domains in turn. Each six take the same places of their taste, so every circle sees all items.
     let taken = |user: u32, at: u32| (user, user % 2 * 12 + (user / 6 + at * at) % 12);
-    let train = (0..180).flat_map(|user| (0..3).map(move |at| taken(user, at)));
+    let train = (0..288).flat_map(|user| (0..3).map(move |at| taken(user, at)));
     write(directory.path(), "train.tsv.gz", train);
-    let mut test = "user\titem\n180\t3\n\n".to_owned();
-    for (user, item) in (0..180).map(|user| taken(user, 3)) {
+    let mut test = "user\titem\n288\t3\n\n".to_owned();
+    for (user, item) in (0..288).map(|user| taken(user, 3)) {
         writeln!(test, "{user}\t{item}").unwrap();
     }
     let mut file = GzEncoder::new(Vec::new(), Compression::fast());
@@ -112,9 +112,9 @@ fn a_small_split_goes_through_a_cluster() {
     let mut messages = Vec::new();
     let report = run(&args, |line| messages.push(line.to_owned())).unwrap();
     let full = &report.variants["profile_std"];
-    assert_eq!(full.people, 181, "who only comes up in the test is asked for too");
+    assert_eq!(full.people, 289, "who only comes up in the test is asked for too");
     assert!(full.ndcg > 0.3 && full.ndcg > report.variants["popular_k"].ndcg, "{report}");
-    assert!(full.answered["profile_std"] > 150, "{report}");
+    assert!(full.answered["profile_std"] > 240, "{report}");
     for name in ["session_only", "contextual", "popular_k"] {
         assert!(report.variants.contains_key(name), "{report}");
     }
@@ -124,7 +124,7 @@ fn a_small_split_goes_through_a_cluster() {
     }
     assert!(json["learn_seconds"].is_f64() && json["learn"]["sent_bytes"].is_u64(), "{json}");
     assert_eq!(json["domains"].as_object().unwrap().len(), 3);
-    assert!(messages.iter().any(|line| line == "profile_std: 181 of 181 slates"), "{messages:?}");
+    assert!(messages.iter().any(|line| line == "profile_std: 289 of 289 slates"), "{messages:?}");
 }
 
 #[test]
