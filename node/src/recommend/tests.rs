@@ -186,7 +186,7 @@ fn what_is_served_scores_what_is_judged() {
             expected.iter().map(|(item, _)| item).collect::<Vec<_>>()
         );
         for ((_, shown), (_, judged)) in shown.iter().zip(&expected) {
-            assert!((shown - judged).abs() < 2e-6, "{shown} {judged}");
+            assert!((shown - judged).abs() < 1e-6, "{shown} {judged}");
         }
         let lists = lists().lists.taste.filter;
         for item in &ranking.items {

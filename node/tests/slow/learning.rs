@@ -36,9 +36,7 @@ async fn what_is_learned_together_is_served_everywhere() {
     // An update has two blocks of 32-bit integers, each sent as its own part, and a few numbers. Of the 40 rounds,
     // six train the spectral part, whose basis has 44 columns, and one evaluates the model.
     let parts_of = |bytes: usize| tapped.iter().filter(move |part| part.len() == bytes);
-    let served = world.components("eu-west-1").learning.models.served_model().unwrap();
-    let items = (0..ITEMS).filter_map(|at| served.number_of(&item(at).parse().unwrap())).count();
-    let (contrastive, spectral) = (|| parts_of(items * 16 * 4), || parts_of(items * 22 * 4));
+    let (contrastive, spectral) = (|| parts_of(40 * 16 * 4), || parts_of(40 * 22 * 4));
     assert_eq!((contrastive().count(), spectral().count()), (2 * 2 * 33, 2 * 2 * 6));
     for part in contrastive().chain(spectral()) {
         // The limit is 8 standard deviations above the mean of uniform bytes. An unmasked part is above 10,000,
@@ -46,6 +44,12 @@ async fn what_is_learned_together_is_served_everywhere() {
         assert!(unevenness(part) < 440.0, "an update is readable: {}", unevenness(part));
     }
 
+    // A reason names an item only if the domain's lists join the two.
+    let has_lists = |status: &v1::LearningStatus| {
+        let mut nodes = status.domains.iter().flat_map(|domain| &domain.nodes);
+        nodes.all(|node| node.lists_run.as_ref() == Some(&run.run))
+    };
+    world.until_served("the lists after the run", has_lists).await;
     for at in HOMES {
         for person in [0, 1] {
             let answer = world.recommend(&format!("{}-{person}", at.0), at).await;
@@ -264,15 +268,9 @@ async fn a_balance_gives_a_small_domain_more() {
 /// score of the small domain's items minus that of the large domains' items.
 fn few_over_most(world: &TestCluster) -> f32 {
     let model = world.components("in-south-1").learning.models.served_model().unwrap();
-    // An item can miss the floor, since each user's last items are kept for tests.
-    let numbers = |from: usize| {
-        (from..from + 10).filter_map(|at| model.number_of(&item(at).parse().unwrap()))
-    };
-    let pooled = model.embeddings().pool_history(numbers(0).map(|number| (number, 1.0))).unwrap();
+    let number = |at: usize| model.number_of(&item(at).parse().unwrap()).unwrap();
+    let pooled = model.embeddings().pool_history((0..10).map(|at| (number(at), 1.0))).unwrap();
     let scores = model.embeddings().score_catalog(&pooled);
-    let mean = |from: usize| {
-        numbers(from).map(|number| scores[number as usize]).sum::<f32>()
-            / numbers(from).count() as f32
-    };
-    mean(20) - mean(10)
+    let mean = |from: usize| (from..from + 10).map(|at| scores[number(at) as usize]).sum::<f32>();
+    (mean(20) - mean(10)) / 10.0
 }
