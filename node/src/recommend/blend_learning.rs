@@ -77,7 +77,8 @@ impl BlendLesson<'_> {
         for case in &self.cases {
             let Some(&moment) = case.times.last() else { continue };
             if moment > trends_until {
-                trends = self.timeline.trends_at(moment, moment, &[]);
+                // A date of this very moment may stem from the case's own event, and would give its item away.
+                trends = self.timeline.trends_at(moment, moment.plus_ms(-1), &[]);
                 trends_until = moment.plus_ms(TREND_AGE_MS);
             }
             // Writers wait for a view, so each case has its own.

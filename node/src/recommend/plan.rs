@@ -204,6 +204,9 @@ pub(super) struct BlendScorer<'a> {
 
 impl BlendScorer<'_> {
     fn fit_factor(&self, row: RowId) -> f32 {
+        if self.fit_count == 0 {
+            return 1.0;
+        }
         self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
     }
 
@@ -232,7 +235,7 @@ impl CandidateScorer for BlendScorer<'_> {
             .iter()
             .find(|known| known.source == source)
             .map_or(0.0, |known| known.weight);
-        self.fit_count > 0 && weight < MINOR_WEIGHT_MAX * self.blend.stale
+        weight < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { GUEST_SHARE }
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {
