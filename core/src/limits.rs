@@ -27,15 +27,29 @@ pub const SESSION_ITEMS_MAX: usize = 200;
 /// Items that one request may name in `exclude`.
 pub const EXCLUDE_ITEMS_MAX: usize = 1000;
 /// Values in one list of a filter.
-pub const FILTER_VALUES_MAX: usize = 64;
+pub const FILTER_VALUES_MAX: usize = 256;
+/// Attributes that one filter may name.
+pub const FILTER_ATTRIBUTES_MAX: usize = 32;
+/// Items that one request may name in `context.items`.
+pub const CART_ITEMS_MAX: usize = 50;
+/// Bytes of `context.query`.
+pub const QUERY_BYTES_MAX: usize = 512;
+/// Items of all pages of one list.
+pub const PAGED_ITEMS_MAX: usize = 10_000;
+/// Pins of one named row. The same limit holds for its boosts.
+pub const PROMOTIONS_MAX: usize = 100;
 /// Events of one request.
 pub const EVENTS_MAX: usize = 1000;
 /// Bytes of a request body.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// Bytes of an upload of items.
 pub const ITEMS_BODY_BYTES_MAX: usize = 64 << 20;
+/// Items that a router sends to a node at once. They stay far below the size of a frame.
+pub const BATCH_ITEMS_MAX: usize = 200;
+/// Changes of items that a router sends to a node at once.
+pub const BATCH_PATCHES_MAX: usize = 500;
 /// Bytes of one item's line.
-pub const ITEM_LINE_BYTES_MAX: usize = 64 << 10;
+pub const ITEM_LINE_BYTES_MAX: usize = 256 << 10;
 /// Bytes of a title or creator.
 pub const TITLE_BYTES_MAX: usize = 1024;
 /// Categories of one item. The same limit holds for each kind of a user's interests.
@@ -43,9 +57,15 @@ pub const CATEGORIES_MAX: usize = 64;
 /// Bytes of one category, language or attribute key.
 pub const CATEGORY_BYTES_MAX: usize = 128;
 /// Attributes of one item.
-pub const ATTRIBUTES_MAX: usize = 64;
-/// Bytes of one attribute value.
-pub const ATTRIBUTE_BYTES_MAX: usize = 1024;
+pub const ATTRIBUTES_MAX: usize = 128;
+/// Bytes of one text in an attribute.
+pub const ATTRIBUTE_BYTES_MAX: usize = 2048;
+/// Texts of one attribute.
+pub const ATTRIBUTE_TEXTS_MAX: usize = 256;
+/// Bytes of an item's description.
+pub const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
+/// SKUs of one item.
+pub const SKUS_MAX: usize = 2048;
 /// Dimensions of an item vector.
 pub const VECTOR_DIMENSIONS_MAX: usize = 2048;
 /// Items that one user may block.

@@ -28,7 +28,7 @@ pub use columns::{ColumnChoice, ColumnRole, Interpretation};
 pub use error::ReadError;
 pub use events::{EventFile, EventOptions, EventRow, RatingScale};
 pub use formats::SmallTable;
-pub use items::{ItemFile, ItemRow, VariantIndex};
+pub use items::{ItemFile, ItemRow, ItemValue, SkuRow, VariantIndex};
 pub use options::ReadOptions;
 pub use progress::ReadProgress;
 pub use report::{ReadSummary, RowGroup, RowReport};

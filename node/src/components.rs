@@ -12,6 +12,7 @@ use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::machine::LocalMachine;
 use crate::proofs::RefusalCounters;
+use crate::recommend::PageKey;
 use crate::service::{RevisionTracker, ServiceContext, UserAccess};
 
 /// The parts of a running node that services and background tasks share.
@@ -36,6 +37,8 @@ pub struct NodeComponents {
     pub users: Arc<UserAccess>,
     /// Revisions of this node's groups.
     pub revisions: Arc<RevisionTracker>,
+    /// Seals the tokens of pages.
+    pub page_key: PageKey,
     /// Events whose group lacks a quorum.
     pub event_buffer: Arc<EventBuffer>,
     /// Training, and the models that it makes.

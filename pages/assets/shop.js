@@ -37,8 +37,9 @@ async function postForm(form, button) {
 }
 
 document.addEventListener("submit", async (event) => {
-  event.preventDefault();
   const form = event.target;
+  if (form.id !== "shop") return;
+  event.preventDefault();
   if (form.ariaBusy) return;
   form.ariaBusy = "true";
   try {

@@ -1,7 +1,7 @@
 //! The web pages: plain values in, HTML out. This crate knows no server and no cluster.
 //!
 //! All pages share one layout and one style sheet. They load nothing from another host, and have no inline script or
-//! style. So [`SECURITY_HEADERS`] can forbid all of that.
+//! style. So [`SECURITY_HEADERS`] can forbid all of that. Only the shop may load the pictures that a catalog names.
 
 mod assets;
 pub mod console;

@@ -18,8 +18,10 @@ impl CallVersion {
     pub const THIRD: Self = Self(3);
     /// A training run stays inside its circle.
     pub const FOURTH: Self = Self(4);
+    /// A request names its row, attributes, candidates and page, and an item has SKUs and typed attributes.
+    pub const FIFTH: Self = Self(5);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::FOURTH;
+    pub const NEWEST: Self = Self::FIFTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

@@ -27,6 +27,8 @@ impl ImportEventsResponse {
         self.linked += part.linked;
         self.counted += part.counted;
         self.duplicates += part.duplicates;
+        self.undone += part.undone;
+        self.not_undone += part.not_undone;
         for rows in part.left_out {
             self.leave_out(&rows.reason, rows.count, rows.lines.into_iter().map(&find_line));
         }

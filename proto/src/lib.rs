@@ -1,6 +1,7 @@
 //! The wire: messages of apps, routers, nodes and stores, and the list of what may cross a border.
 
 pub mod address;
+mod attribute_json;
 pub mod bytes_codec;
 pub mod call_version;
 pub mod caller;

@@ -48,7 +48,11 @@ checked_requests! {
     GetErasureRequest: |r| validate::parse_erasure_id(&r.id).map(drop);
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     DeleteItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
-    PatchItemRequest: |r| validate::validate_item_patch(r).map(drop);
+    ListItemsRequest: |_| Ok(());
+    Row: |r| validate::validate_row(r).map(drop);
+    GetRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
+    DeleteRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
+    ListRowsRequest: |_| Ok(());
     ResizeVectorsRequest: |r| match r.dimensions as usize {
         1..=VECTOR_DIMENSIONS_MAX => Ok(()),
         _ => Err(Failure::invalid_field("dimensions", format!("dimensions must be 1 to {VECTOR_DIMENSIONS_MAX}"))),
@@ -73,7 +77,31 @@ impl CheckedRequest for v1::RecommendRequest {
     }
 
     fn version_needed(&self) -> CallVersion {
-        if matches!(self.purpose(), "" | "feed") { CallVersion::FIRST } else { CallVersion::THIRD }
+        let has_cart_or_words =
+            |own: &v1::RequestContext| !own.items.is_empty() || !own.query().is_empty();
+        let is_as_released = self.row().is_empty()
+            && self.page().is_empty()
+            && [&self.include, &self.hide, &self.candidates].iter().all(|list| list.is_empty())
+            && self.filter.iter().all(|filter| filter.attributes.is_empty())
+            && !self.context.iter().any(has_cart_or_words);
+        match self.purpose() {
+            _ if !is_as_released => CallVersion::FIFTH,
+            "" | "feed" => CallVersion::FIRST,
+            _ => CallVersion::THIRD,
+        }
+    }
+}
+
+impl CheckedRequest for v1::PatchItemRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_patch(self.clone()).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        match validate::validate_patch(self.clone()) {
+            Ok(patch) if patch.is_availability_only() => CallVersion::FIRST,
+            _ => CallVersion::FIFTH,
+        }
     }
 }
 

@@ -19,19 +19,25 @@ use crate::v1;
 mod event;
 mod event_json;
 mod event_kind;
+mod filter;
 mod item;
 mod json;
+mod patch;
+mod row;
 mod text;
 mod time;
 
 pub use event::{
-    CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, validate_events,
+    CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, UndoTarget, validate_events,
     validate_import_row,
 };
 pub use event_json::JsonEvents;
-pub use event_kind::EventKind;
+pub use event_kind::{EventKind, EventKindSet};
+pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};
 pub use json::read_json;
+pub use patch::{PatchRecord, validate_patch};
+pub use row::{NamedRow, RowBoost, RowKind, RowPin, RowSchedule, parse_row_name, validate_row};
 pub use text::normalize_text;
 
 use text::{validate_label, validate_opaque};
@@ -39,14 +45,20 @@ use text::{validate_label, validate_opaque};
 type ValidationResult<T> = Result<T, Failure>;
 
 /// A checked request for recommendations.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct RecommendQuery {
+    /// The row: the name of a [`RowKind`], or one that the operator may have defined.
+    pub row: String,
     /// The number of items to return, from 1 to [`limits::SLATE_ITEMS_MAX`].
     pub limit: u32,
     /// The items of this session, oldest first.
     pub session: Vec<ItemId>,
     /// The item that the user is looking at.
     pub item: Option<ItemId>,
+    /// The items in the cart.
+    pub items: Vec<ItemId>,
+    /// The words that the user searches for.
+    pub words: Option<String>,
     /// The category that the user is looking at.
     pub category: Option<String>,
     /// The language that the user reads.
@@ -55,6 +67,14 @@ pub struct RecommendQuery {
     pub exclude: BTreeSet<ItemId>,
     /// The filter that recommended items must pass.
     pub filter: ItemFilter,
+    /// The only items that are ranked.
+    pub candidates: Option<Vec<ItemId>>,
+    /// The kinds of the user's events that keep an item out. Without it, the row decides.
+    pub hide: Option<EventKindSet>,
+    /// The attributes that the answer brings along.
+    pub include: BTreeSet<String>,
+    /// The token of the page.
+    pub page: Option<String>,
     /// The use of the list.
     pub purpose: ListPurpose,
     /// The hour where the user is.
@@ -63,17 +83,6 @@ pub struct RecommendQuery {
     pub revision: Option<String>,
     /// The user's latest consent receipt.
     pub receipt: Option<String>,
-}
-
-/// A filter for items. An item passes if it has at least one value of each set that is not empty.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ItemFilter {
-    /// The accepted categories.
-    pub category: BTreeSet<String>,
-    /// The accepted languages.
-    pub language: BTreeSet<String>,
-    /// The accepted creators.
-    pub creator: BTreeSet<String>,
 }
 
 /// A checked change of consent. Absent fields stay as they are. At least one field is present.
@@ -107,8 +116,30 @@ pub fn validate_recommend_request(
 ) -> ValidationResult<RecommendQuery> {
     let context = request.context.unwrap_or_default();
     let exclude = parse_item_ids("exclude", &request.exclude, limits::EXCLUDE_ITEMS_MAX)?;
+    let candidates = read_present(request.candidates)
+        .map(|ids| parse_item_ids("candidates", &ids, limits::SLATE_ITEMS_MAX as usize))
+        .transpose()?;
+    let default_row = match (context.item(), context.items.is_empty()) {
+        ("", true) => RowKind::ForYou,
+        ("", false) => RowKind::Cart,
+        _ => RowKind::Related,
+    };
     Ok(RecommendQuery {
-        limit: validate_limit(request.limit)?,
+        row: validate_optional(request.row, |text| parse_row_name("row", text))?
+            .unwrap_or_else(|| default_row.as_str().to_owned()),
+        limit: validate_limit(
+            request.limit.or(candidates.as_ref().map(|ids| ids.len().max(1) as u32)),
+        )?,
+        candidates,
+        hide: row::parse_hidden_kinds(request.hide)?,
+        include: validate_labels("include", &request.include, limits::ATTRIBUTES_MAX)?,
+        page: validate_optional(request.page, |text| {
+            text::validate_text("page", text, text::PAGE_BYTES_MAX)
+        })?,
+        items: parse_item_ids("context.items", &context.items, limits::CART_ITEMS_MAX)?,
+        words: validate_optional(context.query, |text| {
+            text::validate_prose("context.query", normalize_text(text), limits::QUERY_BYTES_MAX)
+        })?,
         session: parse_item_ids("session", &request.session, limits::SESSION_ITEMS_MAX)?,
         item: validate_optional(context.item, |text| parse_id("context.item", &text))?,
         category: validate_optional(context.category, |text| {
@@ -121,7 +152,7 @@ pub fn validate_recommend_request(
             .unwrap_or(ListPurpose::Feed),
         local_hour: request.local_hour.map_or(Ok(LocalHour::UNKNOWN), validate_hour)?,
         exclude: exclude.into_iter().collect(),
-        filter: validate_filter(&request.filter.unwrap_or_default())?,
+        filter: filter::validate_filter("filter", &request.filter.unwrap_or_default())?,
         revision: validate_optional(request.revision, |text| validate_opaque("revision", text))?,
         receipt: validate_optional(request.receipt, validate_receipt)?,
     })
@@ -146,17 +177,6 @@ fn validate_limit(found: Option<u32>) -> ValidationResult<u32> {
             Err(Failure::invalid_field("limit", words))
         }
     }
-}
-
-fn validate_filter(found: &v1::Filter) -> ValidationResult<ItemFilter> {
-    let values = |field: &str, list: &[String]| {
-        validate_labels(&format!("filter.{field}"), list, limits::FILTER_VALUES_MAX)
-    };
-    Ok(ItemFilter {
-        category: values("category", &found.category)?,
-        language: values("language", &found.language)?,
-        creator: values("creator", &found.creator)?,
-    })
 }
 
 /// Checks a change of consent.
@@ -260,7 +280,7 @@ pub fn validate_homes(request: &v1::ResolveHomesRequest) -> ValidationResult<()>
     check_len("homes", request.homes.len(), limits::EVENTS_MAX)
 }
 
-/// Returns the availability that a change of an item asks for.
+/// Returns the availability that a change of an item asks for. Earlier releases can change nothing else.
 ///
 /// # Errors
 /// A [`Failure`] that names the invalid field.
@@ -286,6 +306,17 @@ pub fn validate_echo(request: &v1::EchoRequest) -> ValidationResult<()> {
 
 fn validate_receipt(text: String) -> ValidationResult<String> {
     text::validate_text("receipt", text, text::RECEIPT_BYTES_MAX)
+}
+
+/// Returns a list in the form in which a message tells it from an absent one: an empty list gets one empty text.
+#[must_use]
+pub fn mark_present(list: Vec<String>) -> Vec<String> {
+    if list.is_empty() { vec![String::new()] } else { list }
+}
+
+/// Reads what [`mark_present`] wrote.
+fn read_present(list: Vec<String>) -> Option<Vec<String>> {
+    (!list.is_empty()).then(|| list.into_iter().filter(|text| !text.is_empty()).collect())
 }
 
 /// Checks a text that may be absent. An empty one is absent: forms and typed clients send it for "not set".

@@ -98,6 +98,46 @@ test("the switches and a guardian change the decision", async (t) => {
   await assertText(page, ".steps", /Stored in Europe/);
 });
 
+test("a product page leads to the cart, and a price range holds on every page", async (t) => {
+  const page = await visit(t);
+  await page.getByLabel("Price from").fill("20");
+  await page.getByLabel("to", { exact: true }).fill("30");
+  await page.keyboard.press("Enter");
+  await page.waitForURL(/max=30/);
+  const assertPrices = async (count) => {
+    const prices = await page.locator(".card .price").allTextContents();
+    assert.equal(prices.filter((price) => price >= 20 && price <= 30).length, count, prices.join());
+  };
+  await assertPrices(12);
+  const [title] = await readTitles(page);
+  await page.getByRole("link", { name: title, exact: true }).click();
+  await page.getByRole("heading", { name: "Bought together" }).waitFor();
+  await assertPrices(12);
+  await auditPage(page, "product");
+  await press(page, "Add to cart");
+  await page.getByRole("link", { name: "Cart (1)" }).click();
+  await page.getByRole("heading", { name: "Goes with your cart" }).waitFor();
+  await assertPrices(6);
+  assert.ok(!(await readTitles(page)).includes(title));
+  await auditPage(page, "cart");
+  await press(page, `Remove ${title}`);
+  await assertText(page, ".cart", /It is empty/);
+});
+
+test("the operator looks as an imported customer, and changes nothing", async (t) => {
+  const page = await visit(t);
+  await page.getByText("Look as an imported customer").click();
+  await page.getByLabel("Id", { exact: true }).fill("nobody");
+  await page.keyboard.press("Enter");
+  await page.getByRole("heading", { name: "For nobody, in Germany" }).waitFor();
+  assert.equal(await page.getByRole("button", { name: /^(Like|Block|Consent|Refuse)/ }).count(), 0);
+  await auditPage(page, "customer");
+  for (const form of [{ consent: "granted" }, { like: "sea-1" }]) await page.request.post(page.url(), { form });
+  await page.reload();
+  await assertText(page, "#notice", /No event of this customer/);
+  await assertText(page, "#decision", /CONSENT_MISSING/);
+});
+
 test("the keyboard reaches the controls and keeps its place", async (t) => {
   const page = await visit(t);
   for (const key of ["Tab", "Enter", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);

@@ -80,7 +80,8 @@ class Login:
 
     def __init__(self, folder):
         self.key, self.jwks = folder / "login.pem", folder / "jwks.json"
-        self.openssl("genpkey", "-algorithm", "ed25519", "-out", self.key)
+        if not self.key.exists():
+            self.openssl("genpkey", "-algorithm", "ed25519", "-out", self.key)
         public = self.openssl("pkey", "-in", self.key, "-pubout", "-outform", "DER")[-32:]
         key = {"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "1", "x": self.encode(public)}
         self.jwks.write_text(json.dumps({"keys": [key]}))

@@ -23,7 +23,7 @@ Order no.;Customer;SKU;Product name;Country;State;Consent;Date
 ";
 
 /// Imports a text, and returns the summary or the error.
-fn import(cluster: &Cluster, text: &str, args: &[&str]) -> Result<Value, String> {
+pub fn import(cluster: &Cluster, text: &str, args: &[&str]) -> Result<Value, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
     let mut command = Command::new(BINARY);

@@ -15,6 +15,7 @@ mod learning;
 mod next_item;
 mod residency;
 mod shipping;
+mod shop;
 mod tls;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");

@@ -19,8 +19,21 @@ const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:wr
 pub(crate) enum ImportCommand {
     /// Import past orders, clicks, plays or ratings. The law of each person's home decides what is stored.
     Events(Box<EventArgs>),
-    /// Import a catalog. An item replaces the stored one with the same id.
-    Items(Box<FileArgs>),
+    /// Import a catalog. A field without a column stays as it is.
+    Items(Box<ItemArgs>),
+}
+
+/// The arguments for a file of items.
+#[derive(Debug, Args)]
+pub(crate) struct ItemArgs {
+    /// Replace whole items, so that a field without a column is cleared.
+    #[arg(long)]
+    pub(super) replace: bool,
+    /// Hide the catalog's items that the file lacks. Give it only a full export.
+    #[arg(long)]
+    pub(super) hide_missing: bool,
+    #[command(flatten)]
+    pub(super) common: FileArgs,
 }
 
 /// The arguments for any file.

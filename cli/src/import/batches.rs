@@ -55,11 +55,19 @@ impl<S: BatchSink> BatchSender<S> {
         }
     }
 
-    pub(super) fn finish(mut self) -> Result<S, ImportError> {
+    pub(super) fn finish(self) -> Result<S, ImportError> {
+        self.finish_with(async |sink| sink.send_rest().await)
+    }
+
+    /// Sends the last rows, and then runs `last_step`.
+    pub(super) fn finish_with(
+        mut self,
+        last_step: impl AsyncFnOnce(&mut S) -> Result<(), ImportError>,
+    ) -> Result<S, ImportError> {
         if !self.rows.is_empty() {
             self.send_rows()?;
         }
-        self.run_step(self.first_line, async |sink| sink.send_rest().await)?;
+        self.run_step(self.first_line, last_step)?;
         Ok(self.sink)
     }
 

@@ -29,7 +29,8 @@ pub(super) struct CatalogCheck {
 
 impl CatalogCheck {
     pub(super) fn new(router: RetryingClient, adds_items: bool) -> Self {
-        let additions = adds_items.then(|| ItemSink::new(router.clone(), ProgressBar::hidden()));
+        let additions =
+            adds_items.then(|| ItemSink::new(router.clone(), ProgressBar::hidden(), true));
         Self {
             router,
             additions,
@@ -52,7 +53,7 @@ impl CatalogCheck {
         let new = rows
             .iter()
             .map(|(_, row)| row)
-            .filter(|row| self.checked.insert(row.item.clone()))
+            .filter(|row| row.undone_state.is_none() && self.checked.insert(row.item.clone()))
             .take(room);
         let missing = match find_missing_items(&self.router, new).await {
             Err(ImportError::Client(error))
@@ -104,7 +105,7 @@ async fn find_missing_items<'a>(
     lookups.buffered(CONCURRENT_LOOKUPS).try_filter_map(futures::future::ok).try_collect().await
 }
 
-fn event_to_item(row: &EventRow) -> v1::Item {
+fn event_to_item(row: &EventRow) -> v1::PatchItemRequest {
     let title = row.title.as_ref().unwrap_or(&row.item).clone();
-    v1::Item { item: row.item.clone(), title, ..v1::Item::default() }
+    v1::PatchItemRequest { item: row.item.clone(), title: Some(title), ..Default::default() }
 }

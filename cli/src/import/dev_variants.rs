@@ -1,4 +1,6 @@
 //! The SKUs of imported catalogs, which a development cluster remembers for the import of its orders.
+//!
+//! The catalog knows one SKU of each variant. This index also has their barcodes and row ids.
 
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_client::RouterArgs;
@@ -18,17 +20,16 @@ pub(super) fn load_variants(cluster: &RouterArgs) -> Result<VariantIndex, Import
     serde_json::from_slice(&bytes).map_err(ImportError::file_error(&file))
 }
 
-/// Lets the development cluster remember SKUs. Returns false for any other cluster.
+/// Lets the development cluster remember SKUs. Any other cluster remembers none.
 pub(super) fn save_variants(
     cluster: &RouterArgs,
     variants: &VariantIndex,
-) -> Result<bool, ImportError> {
+) -> Result<(), ImportError> {
     if cluster.find_dev_router().is_none() {
-        return Ok(false);
+        return Ok(());
     }
     let file = cluster.dir.join(VARIANTS_FILE);
     let bytes = serde_json::to_vec(variants).map_err(ImportError::file_error(&file))?;
     durable::replace_file(&file, FileAccess::Private, &bytes)
-        .map_err(ImportError::file_error(&file))?;
-    Ok(true)
+        .map_err(ImportError::file_error(&file))
 }

@@ -17,6 +17,10 @@ pub(crate) enum ImportError {
         "the file does not say where its people live, and their law decides what is stored: add --home, as in --home DE --age 18+"
     )]
     NoHome,
+    #[error(
+        "the file has no titles, and --replace would clear them; leave it out, or name them with --column title=NAME"
+    )]
+    NoTitles,
     #[error("--home {home} can't be used: {reason}")]
     UnusableHome { home: String, reason: String },
     #[error("{0}{advice}", advice = advise_on(.0))]

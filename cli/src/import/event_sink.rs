@@ -72,6 +72,7 @@ impl EventSink {
                 Ok((domain, router)) => {
                     by_domain.entry(domain).or_insert((router, Vec::new())).1.push((line, event))
                 }
+                Err(_) if event.of.is_some() => {}
                 Err(reason) => self.left_out.add_row(line, &reason),
             }
         }
@@ -84,6 +85,8 @@ impl EventSink {
             self.stored.linked += u64::from(answer.linked);
             self.stored.counted += u64::from(answer.counted);
             self.stored.duplicates += u64::from(answer.duplicates);
+            self.stored.undone += u64::from(answer.undone);
+            self.stored.not_undone += u64::from(answer.not_undone);
             self.left_out.add_report(left_out);
         }
         Ok(())
@@ -155,7 +158,9 @@ async fn send_events(
 fn row_to_message(row: EventRow) -> v1::ImportedEvent {
     let EventRow { person, home, id, item, value, at, order, .. } = row;
     let (age_band, consent) = (row.age_band.map(str::to_owned), row.consent.map(str::to_owned));
-    v1::ImportedEvent {
+    let event = v1::ImportedEvent {
+        of: None,
+        event: None,
         person,
         home,
         age_band,
@@ -166,5 +171,15 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         value,
         at,
         order,
+    };
+    match row.undone_state {
+        Some(_) => v1::ImportedEvent {
+            id: format!("undo-{}", event.id),
+            kind: "undo".to_owned(),
+            of: Some(event.kind),
+            event: Some(event.id),
+            ..event
+        },
+        None => event,
     }
 }

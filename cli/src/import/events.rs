@@ -59,6 +59,7 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
         person: args.person.clone(),
         variants,
         is_literal: false,
+        gives_undone: !args.common.dry_run,
     })
 }
 
@@ -69,7 +70,7 @@ fn interpret_file(file: &EventFile, args: &EventArgs, has_variants: bool) -> Int
     let notes = [
         (
             file.has_skus() && !has_variants,
-            "The items are SKUs. If the catalog has other ids, they are in no catalog: name the product export with --items.",
+            "The items are SKUs. Those that `import items` has not stored are in no catalog: name the product export with --items.",
         ),
         (
             !file.has_homes() && args.home.is_none(),
@@ -124,8 +125,10 @@ fn visit_events(
         (Ok(()), RowReport::default(), RowReport::default());
     let now = jiff::Timestamp::now().to_string();
     let summary = file.read_events(|row| {
-        let home =
-            decide_home(&row, file, args).inspect_err(|reason| homeless.add_row(row.line, reason));
+        let home = decide_home(&row, file, args);
+        if let (Err(reason), None) = (&home, row.undone_state) {
+            homeless.add_row(row.line, reason);
+        }
         if args.common.dry_run && row.at.as_ref().is_some_and(|at| *at > now) {
             future.add_row(row.line, "the time is in the future; check --dates and --time-zone");
         }

@@ -7,40 +7,55 @@ use bailiwick_proto::validate::validate_item;
 use http::Method;
 use indicatif::ProgressBar;
 
-use super::args::FileArgs;
+use super::args::{FileArgs, ItemArgs};
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::dev_variants;
 use super::error::ImportError;
+use super::item_patch::row_to_patch;
 use super::output::{ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
 use super::retrying_client::{ClusterClients, RetryingClient};
 
+const ITEMS_PATH: &str = "/v1/items";
+
 pub(super) struct ItemSink {
     router: RetryingClient,
     progress: ProgressBar,
+    replaces: bool,
     pub(super) upserted: u64,
     pub(super) refused: RowReport,
+    warnings: RowReport,
 }
 
 impl ItemSink {
-    pub(super) fn new(router: RetryingClient, progress: ProgressBar) -> Self {
-        Self { router, progress, upserted: 0, refused: RowReport::default() }
+    pub(super) fn new(router: RetryingClient, progress: ProgressBar, replaces: bool) -> Self {
+        let (refused, warnings) = Default::default();
+        Self { router, progress, replaces, upserted: 0, refused, warnings }
     }
 }
 
 impl BatchSink for ItemSink {
-    type Row = v1::Item;
+    type Row = v1::PatchItemRequest;
     /// Even the largest valid items stay below the 64 MiB of a call.
     const BATCH_ROWS: usize = 500;
 
-    async fn send_batch(&mut self, rows: Vec<(u64, v1::Item)>) -> Result<(), ImportError> {
-        let answer: v1::PutItemsResponse = self
-            .router
-            .send_lines(Method::PUT, "/v1/items", rows.iter().map(|(_, item)| item))
-            .await?;
+    async fn send_batch(&mut self, rows: Vec<(u64, Self::Row)>) -> Result<(), ImportError> {
+        let patches = rows.iter().map(|(_, patch)| patch);
+        let answer: v1::PutItemsResponse = match self.replaces {
+            true => {
+                self.router
+                    .send_lines(Method::PUT, ITEMS_PATH, patches.cloned().map(v1::Item::from))
+                    .await?
+            }
+            false => self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?,
+        };
         self.upserted += u64::from(answer.upserted);
-        for error in &answer.errors {
-            self.refused.add_rows(1, find_file_line(&rows, error.line), &error.error);
+        for (report, errors) in
+            [(&mut self.refused, answer.errors), (&mut self.warnings, answer.warnings)]
+        {
+            errors
+                .iter()
+                .for_each(|own| report.add_rows(1, find_file_line(&rows, own.line), &own.error));
         }
         self.progress.inc(rows.len() as u64);
         Ok(())
@@ -48,12 +63,16 @@ impl BatchSink for ItemSink {
 }
 
 pub(super) fn import_items(
-    args: &FileArgs,
+    flags: &ItemArgs,
     output: &mut ImportOutput<'_>,
 ) -> Result<(), ImportError> {
+    let args = &flags.common;
     let clients = (!args.dry_run).then(|| ClusterClients::connect(&args.cluster)).transpose()?;
     let file = with_spinner(|progress| ItemFile::open(&args.file, &args.to_options(progress)));
     let file = file.map_err(ImportError::read_error(&args.file))?;
+    if flags.replace && file.is_partial() {
+        return Err(ImportError::NoTitles);
+    }
     output.show_interpretation(&args.file, &file.interpretation())?;
     let Some(clients) = clients else {
         let summary =
@@ -62,22 +81,27 @@ pub(super) fn import_items(
     };
     let mut variants = dev_variants::load_variants(&args.cluster)?;
     let bar = create_bar(file.row_count(), args.from_line);
-    let mut sender = BatchSender::start(
-        async { Ok(ItemSink::new(clients.first, bar.clone())) },
-        args.from_line,
-    )?;
-    let mut summary =
-        visit_items(&file, args, |row| sender.add_row(row.line, row_to_message(row)))?;
-    let sink = sender.finish()?;
+    let sink = ItemSink::new(clients.first, bar.clone(), flags.replace);
+    let mut sender = BatchSender::start(async { Ok(sink) }, args.from_line)?;
+    let mut summary = visit_items(&file, args, |row| {
+        sender.add_row(row.line, row_to_patch(row, &file, flags.hide_missing))
+    })?;
+    let mut hidden = None;
+    // A file of which the catalog took nothing is the wrong file.
+    let sink = sender.finish_with(async |sink| {
+        if flags.hide_missing && sink.upserted > 0 {
+            hidden = Some(hide_missing(&sink.router, &file).await?);
+        }
+        Ok(())
+    })?;
     bar.finish_and_clear();
     summary.reported.add_report(sink.refused);
-    file.update_variants(&mut variants);
-    if !dev_variants::save_variants(&args.cluster, &variants)? && !variants.is_empty() {
-        summary.notes.push(
-            "If your orders name SKUs, give this file to `import events` with --items.".to_owned(),
-        );
+    summary.notes.extend(sink.warnings.to_sentences());
+    if !file.is_partial() {
+        file.update_variants(&mut variants);
+        dev_variants::save_variants(&args.cluster, &variants)?;
     }
-    output.show_summary(&summary, ImportOutcome::Items { upserted: sink.upserted })
+    output.show_summary(&summary, ImportOutcome::Items { upserted: sink.upserted, hidden })
 }
 
 /// Visits the items that pass the catalog's own checks, with their places as codes.
@@ -100,7 +124,7 @@ fn visit_items(
             .into_iter()
             .map(|place| place_to_code(&place, None).unwrap_or(place))
             .collect();
-        let checked = validate_item(row_to_message(row.clone()))
+        let checked = validate_item(row_to_patch(row.clone(), file, false).into())
             .inspect_err(|failure| invalid.add_row(row.line, &failure.message));
         break_on_error(checked.map_or(Ok(()), |_| visit(row)), &mut outcome)
     });
@@ -111,24 +135,26 @@ fn visit_items(
     outcome.map(|()| summary)
 }
 
-fn row_to_message(row: ItemRow) -> v1::Item {
-    v1::Item {
-        item: row.item,
-        title: row.title,
-        category: row.category,
-        language: row.language,
-        creator: row.creator,
-        origin: row.origin,
-        published_at: row.published_at,
-        expires_at: row.expires_at,
-        min_age: row.min_age,
-        barred_in: row.barred_in,
-        sensitive: row.sensitive,
-        available: Some(row.available),
-        vector: row.vector,
-        attributes: row.attributes,
-        editorial_rank: row.editorial_rank,
+/// Hides the available items that have neither their id nor a SKU in the file. Returns their number.
+async fn hide_missing(router: &RetryingClient, file: &ItemFile) -> Result<u64, ImportError> {
+    let (mut hidden, mut after) = (0, Some(String::new()));
+    while let Some(last) = after {
+        let page = router.list_items(&last).await?;
+        let is_missing = |item: &v1::Item| {
+            item.available != Some(false)
+                && !item.skus.iter().chain([&item.item]).any(|id| file.has_id(id))
+        };
+        let hide = |item: v1::Item| v1::PatchItemRequest {
+            item: item.item,
+            available: Some(false),
+            ..Default::default()
+        };
+        let patches = page.items.into_iter().filter(is_missing).map(hide);
+        let answer: v1::PutItemsResponse =
+            router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
+        (hidden, after) = (hidden + u64::from(answer.upserted), page.next);
     }
+    Ok(hidden)
 }
 
 fn format_row(row: &ItemRow) -> String {

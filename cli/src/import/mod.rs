@@ -11,6 +11,7 @@ mod event_sink;
 mod event_spool;
 mod events;
 mod homes;
+mod item_patch;
 mod items;
 mod output;
 mod progress;
@@ -36,7 +37,7 @@ impl ImportCommand {
                 &mut ImportOutput::new(stdout, stderr, args.common.json),
             ),
             Self::Items(args) => {
-                items::import_items(args, &mut ImportOutput::new(stdout, stderr, args.json))
+                items::import_items(args, &mut ImportOutput::new(stdout, stderr, args.common.json))
             }
         }
     }

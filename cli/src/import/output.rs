@@ -18,6 +18,8 @@ pub(super) struct StoredEvents {
     pub(super) counted: u64,
     pub(super) duplicates: u64,
     pub(super) left_out: u64,
+    pub(super) undone: u64,
+    pub(super) not_undone: u64,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -25,7 +27,11 @@ pub(super) struct StoredEvents {
 pub(super) enum ImportOutcome {
     DryRun,
     Events(StoredEvents),
-    Items { upserted: u64 },
+    Items {
+        upserted: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        hidden: Option<u64>,
+    },
 }
 
 #[derive(Serialize)]
@@ -119,8 +125,14 @@ impl<'a> ImportOutput<'a> {
         self.stdout.flush()?;
         let taken = match outcome {
             ImportOutcome::DryRun => self.row_count,
-            ImportOutcome::Events(stored) => stored.linked + stored.counted + stored.duplicates,
-            ImportOutcome::Items { upserted } => upserted,
+            ImportOutcome::Events(stored) => {
+                stored.linked
+                    + stored.counted
+                    + stored.duplicates
+                    + stored.undone
+                    + stored.not_undone
+            }
+            ImportOutcome::Items { upserted, .. } => upserted,
         };
         if taken > 0 {
             return Ok(());
@@ -165,8 +177,24 @@ fn format_counts(summary: &ReadSummary) -> String {
 fn format_outcome(outcome: ImportOutcome) -> String {
     match outcome {
         ImportOutcome::DryRun => "This was a dry run. Nothing was sent.".to_owned(),
-        ImportOutcome::Items { upserted } => format!("{upserted} stored."),
-        ImportOutcome::Events(StoredEvents { linked, counted, duplicates, left_out }) => {
+        ImportOutcome::Items { upserted, hidden: None } => format!("{upserted} stored."),
+        ImportOutcome::Items { upserted, hidden: Some(hidden) } => {
+            format!("{upserted} stored, and {hidden} hidden that the file lacks.")
+        }
+        ImportOutcome::Events(StoredEvents {
+            linked,
+            counted,
+            duplicates,
+            left_out,
+            undone,
+            not_undone,
+        }) => {
+            let undone = match undone + not_undone {
+                0 => String::new(),
+                _ => format!(
+                    "\nOf refunded and cancelled purchases, {undone} were undone. {not_undone} can't be, since their person's events are only counted. If an earlier import counted these, they stay."
+                ),
+            };
             let why = if counted > 0 {
                 "\nA counted event adds to its item's popularity only: the person's law, age or consent allows no profile."
             } else {
@@ -178,7 +206,7 @@ fn format_outcome(outcome: ImportOutcome) -> String {
                 ""
             };
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{why}{next}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{undone}{why}{next}"
             )
         }
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bailiwick_client::{ApiClient, ClientError, RouterArgs, encode_lines, parse_response};
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::v1;
 use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -79,6 +80,14 @@ impl RetryingClient {
             Err(ImportError::Client(error)) if error.kind() == ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    pub(super) async fn list_items(
+        &self,
+        after: &str,
+    ) -> Result<v1::ListItemsResponse, ImportError> {
+        let path = format!("/v1/items?after_item={}", utf8_percent_encode(after, NON_ALPHANUMERIC));
+        self.call_router(Method::GET, &path, JSON, Bytes::new()).await
     }
 
     async fn call_router<A: DeserializeOwned>(

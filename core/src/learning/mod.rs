@@ -24,7 +24,7 @@ pub use lists::history::{TimedHistory, count_test_items};
 pub use lists::home_neighbors::HomeNeighbors;
 pub use lists::neighbors::ItemNeighbors;
 pub use lists::scores::NeighborScores;
-pub use lists::texts::{TextIndex, TextScores};
+pub use lists::texts::{ItemKinds, TextIndex, TextScores};
 pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
 pub use lists::{DomainLists, OrderCounts, OrderPair};

@@ -4,7 +4,7 @@
 //! each item's probability (its propensity) is known exactly, and the outcome can be judged without bias. Nothing is
 //! inferred about any user.
 
-use super::{ItemLookup, RankingParameter, RowId, SlateConstraints, SourceScore};
+use super::{ItemLookup, RowId, SlateConstraints, SourceScore};
 use crate::policy::Ratio;
 use crate::rng::CounterRng;
 
@@ -51,26 +51,6 @@ impl ExplorationOptions {
     /// Returns the score entry that marks an item as drawn at random. It adds nothing to the item's score.
     pub(super) fn source_score() -> SourceScore {
         SourceScore { source: Self::NAME, signal: None, score: 0.0, explanation_item: None }
-    }
-
-    /// Adds the share of explored places to the weights. The other weights shrink, so the sum stays the same.
-    pub(super) fn main_parameters(
-        weights: Vec<RankingParameter>,
-        share: f32,
-    ) -> Vec<RankingParameter> {
-        if share == 0.0 {
-            return weights;
-        }
-        let scaled =
-            |w: RankingParameter| RankingParameter { weight: w.weight * (1.0 - share), ..w };
-        let mut parameters: Vec<RankingParameter> = weights.into_iter().map(scaled).collect();
-        parameters.push(RankingParameter {
-            source: Self::NAME,
-            description: "chance, among new items",
-            weight: share,
-        });
-        parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        parameters
     }
 
     /// Replaces items of a finished slate by random new items that pass `keep`, from the last place upwards. Returns

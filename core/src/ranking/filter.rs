@@ -95,29 +95,3 @@ impl CandidateFilter for ExcludedRowsFilter {
         !self.rows.contains(&row)
     }
 }
-
-/// Keeps items with the attributes that the request asks for. An item must match one value of each list that is not
-/// empty.
-#[derive(Debug, Clone, Default)]
-pub struct AttributeFilter {
-    /// Categories.
-    pub category: Vec<String>,
-    /// Languages.
-    pub language: Vec<String>,
-    /// Creators.
-    pub creator: Vec<String>,
-}
-
-impl CandidateFilter for AttributeFilter {
-    fn name(&self) -> &'static str {
-        "wanted"
-    }
-    fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
-        let one = |list: &[String], value: &Option<String>| {
-            list.is_empty() || value.as_ref().is_some_and(|v| list.contains(v))
-        };
-        (self.category.is_empty() || item.category.iter().any(|c| self.category.contains(c)))
-            && one(&self.language, &item.language)
-            && one(&self.creator, &item.creator)
-    }
-}

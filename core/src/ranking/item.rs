@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 
 /// The number of letters of the shortest title word that counts.
-const WORD_LETTERS_MIN: usize = 4;
+pub(crate) const WORD_LETTERS_MIN: usize = 4;
 
 /// The number that one node gives an item, without gaps. It differs between nodes and can change at a restart.
 pub type RowId = u32;
@@ -17,6 +18,10 @@ pub struct ItemMetadata {
     pub id: ItemId,
     /// The title that users see.
     pub title: String,
+    /// A text about the item, which may be empty.
+    pub description: String,
+    /// The attributes, sorted by name.
+    pub attributes: Vec<(String, AttributeValue)>,
     /// The categories, as the catalog spells them.
     pub category: Vec<String>,
     /// The language, if known.
@@ -50,6 +55,8 @@ impl ItemMetadata {
         Self {
             id,
             title: String::new(),
+            description: String::new(),
+            attributes: Vec::new(),
             category: Vec::new(),
             language: None,
             creator: None,

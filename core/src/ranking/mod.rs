@@ -4,6 +4,7 @@
 //! declares the signals that it reads, and [`rank_items`] asks it only if all of them are granted. So no source reads
 //! data that the law or the user's choices forbid.
 
+mod attributes;
 mod blend;
 mod blend_search;
 mod calibration;
@@ -13,6 +14,7 @@ mod exploration;
 mod filter;
 mod item;
 mod objectives;
+mod pins;
 mod pipeline;
 mod scorer;
 mod similarity;
@@ -21,6 +23,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub use attributes::{AttributeCondition, AttributeFilter, AttributeRef, AttributeValue};
 pub use blend::{Blend, BlendPart, Blends, Occasion};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
@@ -28,11 +31,13 @@ pub use candidate::{Candidate, SourceScore};
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
 pub use exploration::{ExplorationOptions, ExploredRow};
 pub use filter::{
-    AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter,
-    MinAgeFilter, UnavailableFilter,
+    CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter,
+    UnavailableFilter,
 };
+pub(crate) use item::WORD_LETTERS_MIN;
 pub use item::{ItemLookup, ItemMetadata, RowId};
 pub use objectives::{ObjectiveContext, SlateObjectives};
+pub use pins::PinnedRow;
 pub use pipeline::{
     RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_items,
 };

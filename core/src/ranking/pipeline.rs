@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::pins::place_pins;
 use super::slate::compose_slate;
 use super::{
     Candidate, CandidateFilter, CandidateScorer, CandidateSource, ExplorationOptions, ExploredRow,
-    ItemLookup, ObjectiveContext, RankingParameter, RowFilter, RowId, SlateConstraints,
+    ItemLookup, ObjectiveContext, PinnedRow, RankingParameter, RowFilter, RowId, SlateConstraints,
     SourceError, SourceScore, UnmetConstraint,
 };
 use crate::policy::SignalSet;
@@ -29,6 +30,8 @@ pub struct RankingRequest {
     pub objectives: ObjectiveContext,
     /// The options for random new items.
     pub exploration: ExplorationOptions,
+    /// The items with fixed places. A slate with pins is not explored.
+    pub pins: Vec<PinnedRow>,
 }
 
 /// The scores of all candidates, by row.
@@ -72,6 +75,8 @@ pub struct RankingResult {
     pub unmet_constraints: Vec<UnmetConstraint>,
     /// The items drawn at random, with their probabilities. This stays in the home domain and is in no answer.
     pub explored_rows: Vec<ExploredRow>,
+    /// Whether further items pass the filters.
+    pub has_more: bool,
 }
 
 /// Ranks items and composes a slate.
@@ -165,7 +170,8 @@ fn collect_candidates(
 ) -> Vec<SourceFailure> {
     let mut failures = Vec::new();
     for source in sources {
-        let kept = if is_minor(source.name()) { most / OVERSAMPLE } else { most };
+        // One row more than a slate shows that there is a next page.
+        let kept = if is_minor(source.name()) { most / OVERSAMPLE + 1 } else { most };
         let wanted = if source.searches_all_rows() { most } else { kept };
         let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
         let found = match source.find_candidates(wanted, &filter) {
@@ -267,14 +273,24 @@ fn build_result(
     let slate =
         compose_slate(*catalog, &scored, request.limit, &request.constraints, &request.objectives);
     let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
-    let chosen = BTreeSet::from_iter(rows.iter().copied());
-    let shown = candidates.into_iter().filter(|candidate| chosen.contains(&candidate.row));
+    let mut chosen = rows.clone();
+    chosen.sort_unstable();
+    let candidate_count = candidates.len();
+    let shown = candidates.into_iter().filter(|found| chosen.binary_search(&found.row).is_ok());
     let mut candidates: CandidateMap =
         shown.map(|shown| (shown.row, shown.source_scores)).collect();
+    result.has_more = candidate_count > rows.len();
     result.failures.extend(context.order_slate(&mut rows, &mut candidates));
-    result.explored_rows =
-        request.exploration.explore_slate(*catalog, &request.constraints, context.keep, &mut rows);
-    result.unmet_constraints = match result.explored_rows.is_empty() {
+    let pinned = place_pins(request, *catalog, context.keep, &mut rows);
+    if pinned.is_empty() {
+        result.explored_rows = request.exploration.explore_slate(
+            *catalog,
+            &request.constraints,
+            context.keep,
+            &mut rows,
+        );
+    }
+    result.unmet_constraints = match result.explored_rows.is_empty() && pinned.is_empty() {
         true => slate.unmet_constraints,
         false => request.constraints.find_unmet(*catalog, &rows),
     };
@@ -285,7 +301,11 @@ fn build_result(
             score_with_all_sources(&context.sources, row, &mut scores);
             scores.push(ExplorationOptions::source_score());
         }
-        result.items.push(context.explain_candidate(Candidate { row, source_scores: scores }));
+        let mut item = context.explain_candidate(Candidate { row, source_scores: scores });
+        if pinned.contains(&row) {
+            item.contributions.insert(0, (PinnedRow::source_score(), 0.0));
+        }
+        result.items.push(item);
     }
     result.main_parameters = main_parameters(context, &result);
     result
@@ -345,14 +365,26 @@ impl RankingContext<'_> {
     }
 }
 
-/// Returns the weights of everything that shaped the slate: sources, objectives and exploration.
+/// Returns the weights of everything that shaped the slate: sources, objectives, exploration and pins.
 fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<RankingParameter> {
     let contributions = result.items.iter().flat_map(|item| &item.contributions);
     let used: Vec<&'static str> = contributions.map(|(score, _)| score.source).collect();
-    let parameters =
+    let mut parameters =
         context.request.objectives.main_parameters(context.scorer.main_parameters(&used));
-    let share = result.explored_rows.len() as f32 / result.items.len().max(1) as f32;
-    ExplorationOptions::main_parameters(parameters, share)
+    // These two fill places and score nothing. Each weighs its share of the places, and the other weights shrink.
+    for (source, description) in [
+        (ExplorationOptions::NAME, "chance, among new items"),
+        (PinnedRow::NAME, "the operator's fixed places"),
+    ] {
+        let places = used.iter().filter(|name| **name == source).count();
+        if places > 0 {
+            let weight = places as f32 / result.items.len() as f32;
+            parameters.iter_mut().for_each(|other| other.weight *= 1.0 - weight);
+            parameters.push(RankingParameter { source, description, weight });
+            parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        }
+    }
+    parameters
 }
 
 /// Adds the item that explains the score, if the score names none. This happens only for shown items, to save work.

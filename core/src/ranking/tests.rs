@@ -152,6 +152,7 @@ fn rules(granted: &[Signal], limit: usize) -> RankingRequest {
     let granted = granted.iter().copied().collect();
     let (constraints, objectives) = (SlateConstraints::default(), ObjectiveContext::default());
     RankingRequest {
+        pins: Vec::new(),
         granted_signals: granted,
         limit,
         constraints,
@@ -219,9 +220,10 @@ fn what_is_barred_in_a_place_is_barred_in_its_parts_and_not_beyond() {
 #[test]
 fn a_wish_is_one_value_of_each_list() {
     let wish = AttributeFilter {
-        category: vec!["Drama".into(), "Comedy".into()],
-        language: vec!["de".into()],
-        creator: Vec::new(),
+        conditions: vec![
+            AttributeCondition::from_any("category", vec!["Drama".into(), "Comedy".into()]),
+            AttributeCondition::from_any("language", vec!["de".into()]),
+        ],
     };
     let drama = |item: &mut ItemMetadata| item.category = vec!["Drama".into(), "War".into()];
     check(&wish, drama, false);

@@ -10,12 +10,13 @@ use super::{DataError, Dataset};
 const ITEMS: &[u8] = include_bytes!("../../../deploy/catalog/items.tsv");
 const LIKES: &[u8] = include_bytes!("../../../deploy/catalog/likes.tsv");
 const EDITORIAL_LENGTH: usize = 60;
+const PRICES: [f64; 7] = [19.0, 35.0, 12.5, 49.0, 24.0, 15.0, 29.0];
 
 pub(super) fn load() -> Result<Dataset, DataError> {
     let mut dataset = Dataset {
         name: "Posters".to_owned(),
         credit: "drawn by a script, free for any use",
-        synthetic_notes: vec!["The posters, the people and their likes are made up."],
+        synthetic_notes: vec!["The posters, their prices, the people and their likes are made up."],
         ..Dataset::default()
     };
     read_items(&mut dataset)?;
@@ -29,11 +30,14 @@ fn read_items(dataset: &mut Dataset) -> Result<(), DataError> {
     let (item, title) = (table.require_column("item")?, table.require_column("title")?);
     let (category, origin) = (table.require_column("category")?, table.require_column("origin")?);
     table.read_rows(&mut dataset.read_notes, |row| {
+        let price = PRICES.iter().cycle().nth(dataset.items.len()).copied();
         dataset.items.push(row.check_item(v1::Item {
             item: row.text(item).to_owned(),
             title: row.text(title).to_owned(),
             category: vec![row.text(category).to_owned()],
             origin: Some(row.text(origin).to_owned()),
+            typed_attributes:
+                price.map(|price| ("price".to_owned(), price.into())).into_iter().collect(),
             ..v1::Item::default()
         })?);
         Ok(())

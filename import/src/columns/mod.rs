@@ -8,7 +8,7 @@ mod vocabulary;
 pub(crate) use names::{count_known_names, fold_name, is_list_of_events};
 pub(crate) use role::FileContent;
 pub use role::{ColumnChoice, ColumnRole};
-pub(crate) use vocabulary::{PLAY_HINTS, PURCHASE_HINTS};
+pub(crate) use vocabulary::{COLORS, PLAY_HINTS, PURCHASE_HINTS, SIZES};
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -99,7 +99,17 @@ impl ColumnMap {
         let Some(&(_, best_rank, _, best)) = candidates.first() else { return Vec::new() };
         let takes_all = matches!(
             role,
-            Available | Hidden | Sku | Status | Cancelled | Home | Region | Category
+            Available
+                | Hidden
+                | Sku
+                | Status
+                | Cancelled
+                | Home
+                | Region
+                | Category
+                | Price
+                | Image
+                | Description
         );
         // In nested records one field can stand in several places, such as `sku` and `products.sku`.
         let is_twin = |rank: names::NameRank| match role {

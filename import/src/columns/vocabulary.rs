@@ -45,6 +45,8 @@ const RATINGS: &str = "rating ratings stars overall bewertung sterne valoracion 
 const CATEGORIES: &str = "category categories genres genre kategorie kategorien warengruppe categorie categoria \
     categorias kategoria kategori категория 分类 类别 カテゴリ 카테고리";
 
+pub(crate) const SIZES: &str = "size sizes große grosse groesse taille talla taglia maat";
+pub(crate) const COLORS: &str = "color colour colors colours farbe couleur colore kleur";
 /// Words between the two parts of a name.
 pub(super) const LINKS: [&str; 9] = ["", "de", "du", "d", "del", "do", "da", "di", "of"];
 /// Fields whose children describe the record itself.
@@ -69,7 +71,7 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
         &[
             Exact("person sub"),
             Pair(PEOPLE, IDS),
-            Exact("user uid kdnr distinctid externalid customeruser"),
+            Exact("user uid kdnr usertoken distinctid externalid customeruser"),
             Pair(PEOPLE, "email emailaddress"),
             Exact(
                 "email emailaddress emailadresse billingemail mail courriel correo correoelectronico",
@@ -237,10 +239,11 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     (
         Sku,
         &[Exact(
-            "sku variantsku variantid variantbarcode artikelnummer ugs reference ean gtin barcode id",
+            "sku variantsku productnumber variantid variantbarcode artikelnummer ugs reference ean gtin barcode id",
         )],
     ),
     (Parent, &[Exact("parent parentid parentsku postparent ubergeordnetesprodukt")]),
+    (Group, &[Exact("itemgroupid productgroupid groupid")]),
     (
         Available,
         &[Exact(
@@ -275,7 +278,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         Creator,
         &[Exact(
             "creator author authors bookauthor authorname artist artistname director brand brandname vendor \
-        manufacturer autor auteur marke hersteller marque marca merk бренд 品牌",
+        manufacturer manufacturername autor auteur marke hersteller marque marca merk бренд 品牌",
         )],
     ),
     (
@@ -297,6 +300,29 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         yearofpublication releaseyear year erscheinungsjahr jahr annee published",
         )],
     ),
+    (Tracking, &[Exact("inventorytracking trackinventory")]),
+    (
+        Price,
+        &[Exact(
+            "saleprice specialprice variantprice price regularprice pricegross preis verkaufspreis prix precio prezzo prijs preco цена 价格",
+        )],
+    ),
+    (
+        Image,
+        &[Exact(
+            "image imagesrc imagelink imageurl images picture pictureurl thumbnail productimageurl covermediaurl \
+        internalimageurl variantimage variantimageurl bild bilder bildurl imagen",
+        )],
+    ),
+    (Link, &[Exact("link url producturl productlink permalink")]),
+    (
+        Description,
+        &[Exact(DESCRIPTIONS), Exact("body bodyhtml productdescription shortdescription")],
+    ),
+    (Tags, &[Exact("tags tag keywords schlagworter etiquettes etiquetas")]),
+    (ProductType, &[Exact("type typ")]),
+    (Size, &[Exact(SIZES)]),
+    (Color, &[Exact(COLORS)]),
     (ExpiresAt, &[Exact("expiresat expirationdate expirydate")]),
     (
         MinAge,

@@ -69,6 +69,16 @@ impl<'a> EventConverter<'a> {
             .map(|item| layout.item_ids.parse_id(Some(item.trim())));
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let kind = self.check_action(action, cells)?;
+        let undone_state = self.find_undone_state(cells).filter(|_| kind != "rate");
+        if let Some(state) = undone_state.filter(|_| kind != "purchase") {
+            return Err(format!("the order was {state}"));
+        }
+        if kind == "purchase"
+            && undone_state.is_none()
+            && self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false)
+        {
+            return Err("a return: the quantity is not above 0".to_owned());
+        }
         let at = self.read_time(cells)?;
         let parse = |role, parse: fn(&str) -> Option<&'static str>, problem: &'static str| {
             self.read_value(cells, role).map(|text| parse(text).ok_or(problem)).transpose()
@@ -76,7 +86,9 @@ impl<'a> EventConverter<'a> {
         let age_band = parse(Age, parse_age_band, UNKNOWN_AGE)?;
         let consent = parse(Consent, parse_consent, UNKNOWN_CONSENT)?;
         let (kind, value) = self.read_rating(line, kind, cells)?;
-        self.add_remarks(line, &person, &items, at.is_some());
+        if undone_state.is_none() {
+            self.add_remarks(line, &person, &items, at.is_some());
+        }
         let title = layout.columns.read_cells(cells, Title).next().filter(|_| items.len() == 1);
         let text = |role| self.read_value(cells, role).map(str::to_owned);
         let build = |written: &str| {
@@ -104,6 +116,7 @@ impl<'a> EventConverter<'a> {
                 region: text(Region),
                 age_band,
                 consent,
+                undone_state,
             };
             EventRow { id: self.derive_id(&event, written, cells), ..event }
         };
@@ -159,6 +172,12 @@ impl<'a> EventConverter<'a> {
         }
     }
 
+    fn find_undone_state(&self, cells: &StringRecord) -> Option<&'static str> {
+        let has_own =
+            self.read_value(cells, Status).or(self.read_value(cells, Cancelled)).is_some();
+        self.find_own_undone_state(cells).or(self.order.undone_state.filter(|_| !has_own))
+    }
+
     fn find_own_undone_state(&self, cells: &StringRecord) -> Option<&'static str> {
         let columns = &self.file.layout.columns;
         let is_cancelled = || {
@@ -190,7 +209,7 @@ impl<'a> EventConverter<'a> {
         }
     }
 
-    /// Returns the kind, unless the row says that the event did not take place.
+    /// Returns the kind, unless the row's action is no event.
     fn check_action(
         &self,
         action: Option<RowAction>,
@@ -210,16 +229,6 @@ impl<'a> EventConverter<'a> {
                 return Err("the kind is unknown; name it with --kind NAME=KIND".to_owned());
             }
         };
-        let inherited =
-            self.order.undone_state.filter(|_| value(Status).or(value(Cancelled)).is_none());
-        if let Some(state) =
-            self.find_own_undone_state(cells).or(inherited).filter(|_| kind != "rate")
-        {
-            return Err(format!("the order was {state}"));
-        }
-        if kind == "purchase" && value(Quantity).and_then(is_positive_count) == Some(false) {
-            return Err("a return: the quantity is not above 0".to_owned());
-        }
         let is_unclicked = kind != "rate"
             && value(Kind).is_none()
             && value(Clicked).and_then(parse_flag) == Some(false);
@@ -250,7 +259,9 @@ impl<'a> EventConverter<'a> {
     }
 
     fn read_time(&self, cells: &StringRecord) -> Result<Option<String>, &'static str> {
-        let Some(text) = self.read_value(cells, Time) else { return Ok(None) };
+        // Go and .NET write the first day of the year 1 for "no time".
+        let text = self.read_value(cells, Time).filter(|text| !text.starts_with("0001-01-01"));
+        let Some(text) = text else { return Ok(None) };
         let time = self
             .file
             .layout

@@ -20,6 +20,8 @@ const ITEM_ADVICE: &str = "name it with --column item=NAME, or take an export wi
 const PERSON_ADVICE: &str = "name it with --column person=NAME, give --person if all rows are of one person, or use `import items` for a catalog";
 /// Parts of names that mark the time of something else than the event.
 const OTHER_TIMES: &str = "birth geb dob naiss naci ship deliver liefer cancel regist signup join releas publi expir first since due";
+/// Names of columns that only analytics tools write.
+const LOCATING_NAMES: &str = "amplitudeid insertid ipaddress ip visitip useripaddress userpseudoid";
 
 /// The columns of a file of events, and the way to read them.
 pub(super) struct EventLayout {
@@ -60,6 +62,7 @@ impl EventLayout {
         add_unnamed_roles(table, is_native, &mut columns);
         let (implied_kind, cause) = imply_kind(path, table, &columns);
         remove_false_roles(table, read, &options, implied_kind, &mut columns);
+        remove_located_home(table, read, &mut columns, notes);
         let has_kinds = options.has_common_kind() || columns.has_role(Kind);
         if !columns.has_role(Kind) && options.kinds.iter().any(|choice| choice.name.is_some()) {
             columns.require_role(table, Kind, "name it with --column kind=NAME")?;
@@ -195,6 +198,27 @@ fn remove_false_roles(
         columns.remove_role(Title);
     }
     if !columns.has_role(Home) {
+        columns.remove_role(Region);
+    }
+}
+
+/// Removes a country that an analytics tool found from the visitor's address. It tells where a trip led, and no home.
+fn remove_located_home(
+    table: &Table,
+    read: &ReadOptions,
+    columns: &mut ColumnMap,
+    notes: &mut Vec<String>,
+) {
+    let is_located = table.names.iter().any(|name| has_word(LOCATING_NAMES, &fold_text(name)));
+    let name = columns.name_of(table, Home);
+    if is_located
+        && has_word("country countrycode", &fold_text(name))
+        && read.columns.iter().all(|choice| choice.role != Home)
+    {
+        notes.push(format!(
+            "`{name}` is where a visit came from, and is not read as a home. If it is one, add --column home={name}."
+        ));
+        columns.remove_role(Home);
         columns.remove_role(Region);
     }
 }

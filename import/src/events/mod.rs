@@ -37,6 +37,8 @@ pub struct EventOptions {
     pub variants: VariantIndex,
     /// Whether the file was written for this program. Then ids and titles stay untouched, and any number is a time.
     pub is_literal: bool,
+    /// Whether the purchases of refunded and cancelled orders are given out too. They are reported in any case.
+    pub gives_undone: bool,
 }
 
 impl EventOptions {
@@ -67,6 +69,9 @@ pub struct EventRow {
     /// A hash of the order's id, for a purchase that names one.
     #[serde(skip)]
     pub order: Option<String>,
+    /// The state that takes a purchase back, such as `refunded`.
+    #[serde(skip)]
+    pub undone_state: Option<&'static str>,
     /// The person's country or jurisdiction, as it is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<String>,
@@ -167,7 +172,15 @@ impl EventFile {
             let events =
                 cells.map_err(str::to_owned).and_then(|cells| converter.convert_row(line, cells));
             let events = events.inspect_err(|reason| summary.reported.add_row(line, reason));
-            events.unwrap_or_default().into_iter().try_for_each(|event| {
+            let events = events.unwrap_or_default();
+            if let Some(state) = events.first().and_then(|event| event.undone_state) {
+                summary.reported.add_row(line, &format!("the order was {state}"));
+                return events
+                    .into_iter()
+                    .filter(|_| self.layout.options.gives_undone)
+                    .try_for_each(&mut visit);
+            }
+            events.into_iter().try_for_each(|event| {
                 summary.events += 1;
                 people.add_text(&event.person);
                 items.add_text(&event.item);

@@ -52,8 +52,9 @@ pub(super) fn open_nested(
     records.scan_records(&mut |line, record| {
         count += 1;
         options.progress.set_row_count(count);
-        match record {
-            Ok(record) => walk_value(&record, &mut String::new(), &mut |path, value| {
+        match record.map(|record| select_record(record, content)) {
+            Ok(None) => {}
+            Ok(Some(record)) => walk_value(&record, &mut String::new(), &mut |path, value| {
                 if matches!(value, NestedValue::Text(_))
                     && names.len() < COLUMNS_MAX
                     && !columns.contains_key(path)
@@ -78,10 +79,29 @@ pub(super) fn open_nested(
     ))
 }
 
+/// Picks the items from a log of messages, as Metarank writes it. The `id` of such a record is that of its message.
+fn select_record(mut record: NestedValue, content: FileContent) -> Option<NestedValue> {
+    if let (NestedValue::Object(fields), FileContent::Items) = (&mut record, content)
+        && fields.iter().any(|(name, _)| name == "fields")
+        && let Some((_, NestedValue::Text(message))) =
+            fields.iter().find(|(name, _)| name == "event")
+    {
+        match message.as_str() {
+            "item" => fields.retain(|(name, _)| name != "id"),
+            "user" | "interaction" | "ranking" => return None,
+            _ => {}
+        }
+    }
+    Some(record)
+}
+
 impl<S: RecordSource> RowSource for NestedRows<S> {
     fn scan_rows(&self, visit: RowVisitor<'_>) -> Result<Option<u64>, ReadError> {
-        self.records.scan_records(&mut |line, record| match record {
-            Ok(record) => {
+        self.records.scan_records(&mut |line, record| match record
+            .map(|record| select_record(record, self.content))
+        {
+            Ok(None) => ControlFlow::Continue(()),
+            Ok(Some(record)) => {
                 let cells = vec![String::new(); self.columns.len()];
                 self.flatten_value(&record, String::new(), cells, &mut |row| visit(line, Ok(row)))
             }
@@ -145,9 +165,10 @@ fn walk_value<'a>(
         NestedValue::Text(_) => {}
         NestedValue::List(list) => list.iter().for_each(|part| walk_field("", part)),
         NestedValue::Object(fields) => match fields.as_slice() {
-            // Google Analytics writes `{"key": "item_id", "value": {"string_value": "a"}}`.
+            // Google Analytics writes `{"key": "item_id", "value": {"string_value": "a"}}`, and Metarank
+            // the same with `name`.
             [(key, NestedValue::Text(name)), (value, field)]
-                if key == "key" && value == "value" =>
+                if (key == "key" || key == "name") && value == "value" =>
             {
                 walk_field(name, field)
             }

@@ -3,26 +3,35 @@
 //! A field that limits who sees the item must be understood, or the row is reported. Other fields are left out with a
 //! remark.
 
+use std::collections::BTreeMap;
+
 use csv::StringRecord;
 
 use super::categories::split_categories;
-use super::variants::RowFacts;
-use super::{ItemLayout, ItemRow};
+use super::offers::is_stock_verdict;
+use super::variants::{ItemLimits, Offer, ProductGroup, RowFacts, StockTracking};
+use super::{ItemLayout, ItemRow, ItemValue};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
+use crate::columns::fold_name;
 use crate::formats::LIST_SEPARATOR;
 use crate::values::date_survey::TimeRules;
 use crate::values::id::unwrap_id;
-use crate::values::number::{is_positive_count, parse_number};
-use crate::values::text::{fold_text, has_word, present_value, to_plain_text};
+use crate::values::number::parse_number;
+use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
 use crate::values::time::{parse_time, parse_year};
 use crate::values::words::{parse_availability, parse_flag, parse_language};
 
 /// The start of the names of columns that become attributes.
 pub(super) const ATTRIBUTE_PREFIX: &str = "attributes.";
+/// The names of creators that are brands.
+const BRAND_NAMES: &str =
+    "brand brandname vendor manufacturer manufacturername marke hersteller marque marca merk";
+/// The start of a description says what a thing is. The rest would only fill the memory of each node.
+const DESCRIPTION_BYTES_MAX: usize = 2048;
 
 impl ItemLayout {
-    fn read_values<'a>(
+    pub(super) fn read_values<'a>(
         &self,
         cells: &'a StringRecord,
         role: ColumnRole,
@@ -44,54 +53,179 @@ impl ItemLayout {
         })
     }
 
-    pub(super) fn read_facts(&self, number: u64, cells: &StringRecord) -> Result<RowFacts, String> {
+    /// Reads what a row tells about its product. `product` is the id of the last product above it.
+    pub(super) fn read_facts(
+        &self,
+        number: u64,
+        cells: &StringRecord,
+        product: &mut Option<String>,
+    ) -> Result<RowFacts, String> {
         let has_title = self.columns.read_cells(cells, Title).next().is_some();
-        let id = self.ids.parse_id(self.columns.read_value(cells, Item))?;
+        let image = self.read_address(cells, Image).and_then(Result::ok);
+        let row_type =
+            self.columns.read_value(cells, RowType).map(fold_text).filter(|own| own != "product");
+        let own_id = self.ids.parse_id(self.columns.read_value(cells, Item));
+        let find_other = |role| {
+            self.columns
+                .read_value(cells, role)
+                .and_then(unwrap_id)
+                .filter(|id| *id != "0" && own_id != Ok(id))
+        };
+        let parent = match &row_type {
+            Some(_) => {
+                Some(product.clone().ok_or("a variant or a picture without a product above it")?)
+            }
+            None => find_other(Parent).map(str::to_owned),
+        };
+        if row_type.as_ref().is_some_and(|own| !has_word("variant sku", own)) {
+            return Ok(RowFacts { number, parent, image, ..RowFacts::default() });
+        }
+        let group = find_other(Group).filter(|_| parent.is_none());
+        if row_type.is_none() {
+            *product = own_id.as_ref().ok().map(|id| (*id).to_owned());
+        }
+        let id = own_id?;
         if !has_title && crate::values::words::is_sum_label(id) {
             return Err("a sum, not an item".to_owned());
         }
-        let parent = self
-            .columns
-            .read_value(cells, Parent)
-            .and_then(unwrap_id)
-            .filter(|parent| ![id, "0"].contains(parent));
-        let has_backorders = self.read_values(cells, Backorder).any(|text| {
-            parse_flag(text) == Some(true) || has_word("continue notify", &fold_text(text))
+        let mut skus =
+            Vec::from_iter(self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned));
+        // Below a row type, variants are numbered apart from products.
+        match (group, &parent) {
+            (Some(_), _) => skus.insert(0, id.to_owned()),
+            (None, Some(_)) if row_type.is_none() => skus.push(id.to_owned()),
+            _ => {}
+        }
+        let mut offer = Offer { sku: skus.first().cloned(), ..self.read_offer(cells)? };
+        if group.is_some() || parent.is_some() {
+            offer.is_in_stock =
+                offer.is_in_stock.into_iter().chain(self.read_availability(cells, false)?).min();
+        }
+        let tracking = self.columns.read_value(cells, Tracking).map(fold_text).and_then(|own| {
+            match own.as_str() {
+                "none" => Some(StockTracking::Nothing),
+                "product" | "byproduct" => Some(StockTracking::Product),
+                _ => None,
+            }
         });
-        let has_pieces = |text| is_positive_count(text).or_else(|| parse_availability(text));
-        let is_in_stock = self
-            .read_values(cells, Stock)
-            .filter_map(has_pieces)
-            .max()
-            .map(|has_pieces| has_pieces || has_backorders);
-        let is_in_stock = if parent.is_some() {
-            Some(self.is_on_offer(cells)? && is_in_stock != Some(false))
-        } else {
-            is_in_stock
-        };
-        let skus = self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned).collect();
+        let (id, is_grouped, limits) =
+            (group.unwrap_or(id).to_owned(), group.is_some(), self.read_limits(cells)?);
         Ok(RowFacts {
             number,
-            id: id.to_owned(),
-            parent: parent.map(str::to_owned),
+            id,
+            parent,
             skus,
             has_title,
-            is_in_stock,
+            is_grouped,
+            tracking,
+            image,
+            limits,
+            offer,
         })
     }
 
-    fn is_on_offer(&self, cells: &StringRecord) -> Result<bool, String> {
+    /// Reads the columns that tell the stock in words, or else those that tell whether the item is published.
+    pub(super) fn read_availability(
+        &self,
+        cells: &StringRecord,
+        of_stock: bool,
+    ) -> Result<Option<bool>, String> {
         let problem = |name: &str| format!("`{name}` is not understood; write true or false");
-        let mut is_on_offer = true;
-        for (text, name) in self.read_named_values(cells, Available) {
+        let mut verdicts = Vec::new();
+        for (text, name) in self
+            .read_named_values(cells, Available)
+            .filter(|(_, name)| is_stock_verdict(name) == of_stock)
+        {
             // Magento writes 2 for a product that is switched off.
             let is_off = text == "2" && has_word("productonline status", &fold_text(name));
-            is_on_offer &= parse_availability(text).ok_or_else(|| problem(name))? && !is_off;
+            verdicts.push(parse_availability(text).ok_or_else(|| problem(name))? && !is_off);
         }
-        for (text, name) in self.read_named_values(cells, Hidden) {
-            is_on_offer &= !parse_flag(text).ok_or_else(|| problem(name))?;
+        for (text, name) in self.read_named_values(cells, Hidden).filter(|_| !of_stock) {
+            verdicts.push(!parse_flag(text).ok_or_else(|| problem(name))?);
         }
-        Ok(is_on_offer)
+        Ok(verdicts.into_iter().min())
+    }
+
+    fn read_limits(&self, cells: &StringRecord) -> Result<ItemLimits, String> {
+        let adult_age =
+            if self.parse_field(cells, Adult, parse_flag)? == Some(true) { 18 } else { 0 };
+        let list = |role| self.read_values(cells, role).flat_map(split_list).map(str::to_owned);
+        Ok(ItemLimits {
+            min_age: self.parse_field(cells, MinAge, parse_whole)?.unwrap_or(0).max(adult_age),
+            barred_in: list(BarredIn).collect(),
+            sensitive: list(Sensitive).filter(|text| !is_denial(text)).collect(),
+        })
+    }
+
+    /// Returns the first address of a role. One with another scheme than HTTP could run a script in a page.
+    fn read_address(
+        &self,
+        cells: &StringRecord,
+        role: ColumnRole,
+    ) -> Option<Result<String, String>> {
+        let address = self.read_values(cells, role).next()?.split(", ").next()?;
+        let scheme = address
+            .split(['/', '?', '#'])
+            .next()?
+            .split_once(':')
+            .map(|(scheme, _)| scheme.to_lowercase());
+        Some(
+            match scheme.is_none_or(|scheme| has_word("http https", &scheme))
+                && !address.contains(char::is_control)
+            {
+                true => Ok(address.to_owned()),
+                false => Err(format!(
+                    "the {} is no address that begins with http or https",
+                    role.as_str()
+                )),
+            },
+        )
+    }
+
+    /// Returns the attributes of a product's main row. One whose cell is blank has no value.
+    fn read_attributes(
+        &self,
+        cells: &StringRecord,
+        group: &ProductGroup,
+        link: Option<String>,
+    ) -> BTreeMap<String, Option<ItemValue>> {
+        let text = |role| self.read_values(cells, role).map(to_plain_text).next();
+        let tags = self
+            .read_values(cells, Tags)
+            .flat_map(|cell| cell.split([',', ';', '|']))
+            .map(to_plain_text);
+        let tags = Vec::from_iter(tags.filter(|tag| !tag.is_empty()));
+        let has_brands =
+            has_word(BRAND_NAMES, &fold_name(self.columns.name_of(&self.table, Creator)));
+        let known = [
+            (Image, group.image.clone().map(ItemValue::Text)),
+            (Link, link.map(ItemValue::Text)),
+            (Tags, (!tags.is_empty()).then_some(ItemValue::Texts(tags))),
+            (ProductType, text(ProductType).map(ItemValue::Text)),
+        ];
+        let known = known.into_iter().filter(|(role, _)| self.columns.has_role(*role));
+        let mut attributes =
+            BTreeMap::from_iter(known.map(|(role, value)| (role.as_str().to_owned(), value)));
+        attributes
+            .extend(has_brands.then(|| ("brand".to_owned(), text(Creator).map(ItemValue::Text))));
+        for (column, (name, cell)) in
+            self.table.names.iter().zip(cells).enumerate().filter(|(_, (_, cell))| !cell.is_empty())
+        {
+            let is_offer = || {
+                [Price, Size, Color, Image, Link, Tags]
+                    .iter()
+                    .any(|role| self.columns.columns_of(*role).contains(&column))
+            };
+            let Some(name) = name.strip_prefix(ATTRIBUTE_PREFIX).filter(|_| !is_offer()) else {
+                continue;
+            };
+            let value = match cell.contains(LIST_SEPARATOR) {
+                true => ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect()),
+                false => ItemValue::Text(cell.to_owned()),
+            };
+            attributes.insert(name.to_owned(), Some(value));
+        }
+        attributes
     }
 
     fn parse_field<T>(
@@ -112,7 +246,7 @@ impl ItemLayout {
     pub(super) fn read_item(
         &self,
         line: u64,
-        item: String,
+        (facts, group): (RowFacts, &ProductGroup),
         cells: &StringRecord,
         times: &TimeRules,
         remarks: &mut RowReport,
@@ -120,28 +254,19 @@ impl ItemLayout {
         let parse_instant = |text: &str| {
             Some(times.resolve_time(parse_year(text).or_else(|| parse_time(text))?)?.to_string())
         };
-        let parse_whole = |text: &str| {
-            parse_number(text.trim_start_matches(char::is_alphabetic).trim_end_matches('+'))
-                .filter(|number| *number >= 0.0 && number.fract() == 0.0)
-                .map(|number| number as u32)
-        };
         let mut or_remark = |field: Result<Option<String>, String>| {
             field
                 .inspect_err(|reason| remarks.add_row(line, &format!("{reason}, and is left out")))
                 .unwrap_or_default()
         };
-        let adult_age =
-            if self.parse_field(cells, Adult, parse_flag)? == Some(true) { 18 } else { 0 };
+        or_remark(self.read_address(cells, Image).transpose());
+        let link = or_remark(self.read_address(cells, Link).transpose());
+        let is_listed = facts.is_grouped || self.read_availability(cells, false)? != Some(false);
+        let description =
+            self.read_values(cells, Description).next().map(|text| text.replace("\\n", " "));
         let mut categories = self
             .read_named_values(cells, Category)
             .map(|(text, name)| split_categories(text, name));
-        let attributes = self.table.names.iter().zip(cells).filter(|(_, cell)| !cell.is_empty());
-        let attributes = attributes.filter_map(|(name, cell)| {
-            Some((
-                name.strip_prefix(ATTRIBUTE_PREFIX)?.to_owned(),
-                cell.replace(LIST_SEPARATOR, ", "),
-            ))
-        });
         let title = self
             .columns
             .read_cells(cells, Title)
@@ -149,23 +274,17 @@ impl ItemLayout {
             .and_then(|cell| cell.split(LIST_SEPARATOR).next());
         Ok(ItemRow {
             line,
-            item,
+            item: facts.id,
             title: title.map(to_plain_text).unwrap_or_default(),
             category: categories.find(|list| !list.is_empty()).unwrap_or_default(),
-            available: self.is_on_offer(cells)?,
-            min_age: self.parse_field(cells, MinAge, parse_whole)?.unwrap_or(0).max(adult_age),
+            description: description.map(|text| to_plain_line(&text, DESCRIPTION_BYTES_MAX)),
+            available: is_listed,
+            is_listed,
+            skus: BTreeMap::new(),
+            min_age: group.limits.min_age,
+            sensitive: group.limits.sensitive.clone(),
+            barred_in: group.limits.barred_in.clone(),
             expires_at: self.parse_field(cells, ExpiresAt, parse_instant)?,
-            sensitive: self
-                .read_values(cells, Sensitive)
-                .flat_map(split_list)
-                .filter(|text| !is_denial(text))
-                .map(str::to_owned)
-                .collect(),
-            barred_in: self
-                .read_values(cells, BarredIn)
-                .flat_map(split_list)
-                .map(str::to_owned)
-                .collect(),
             vector: self.parse_field(cells, Vector, parse_vector)?.unwrap_or_default(),
             editorial_rank: self.parse_field(cells, EditorialRank, parse_whole)?,
             creator: self
@@ -175,9 +294,15 @@ impl ItemLayout {
             language: or_remark(self.parse_field(cells, Language, parse_language)),
             origin: self.read_values(cells, Origin).next().map(str::to_owned),
             published_at: or_remark(self.parse_field(cells, PublishedAt, parse_instant)),
-            attributes: attributes.collect(),
+            attributes: self.read_attributes(cells, group, link),
         })
     }
+}
+
+fn parse_whole(text: &str) -> Option<u32> {
+    parse_number(text.trim_start_matches(char::is_alphabetic).trim_end_matches('+'))
+        .filter(|number| *number >= 0.0 && number.fract() == 0.0)
+        .map(|number| number as u32)
 }
 
 fn split_list(text: &str) -> impl Iterator<Item = &str> {

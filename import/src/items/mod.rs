@@ -2,25 +2,34 @@
 
 mod categories;
 mod fields;
+mod offers;
 mod variants;
 
 pub use variants::VariantIndex;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use csv::StringRecord;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-use self::variants::ProductGroups;
-use crate::ColumnRole::*;
+use self::offers::OptionColumns;
+use self::variants::{ProductGroups, RowFacts};
+use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, FileContent, fold_name};
 use crate::formats::{ColumnNaming, Table};
 use crate::values::date_survey::{DateSurvey, TimeRules};
 use crate::values::id::IdParser;
+use crate::values::text::{fold_text, has_word};
 use crate::values::time::parse_time;
 use crate::{Interpretation, ReadError, ReadOptions, ReadSummary, RowReport};
+
+/// The columns that make a file without titles a list of changes.
+const CHANGING_ROLES: [ColumnRole; 9] =
+    [Stock, Available, Hidden, Price, MinAge, BarredIn, ExpiresAt, Image, Tags];
+/// The types by which shop programs tell how a product is stored or shipped.
+const PROGRAM_TYPES: &str = "simple variable variation grouped external configurable bundle virtual downloadable physical digital";
 
 /// One item, with the fields of `PUT /v1/items`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -31,10 +40,18 @@ pub struct ItemRow {
     pub item: String,
     /// The title as plain text.
     pub title: String,
+    /// The description as plain text.
+    pub description: Option<String>,
     /// The categories.
     pub category: Vec<String>,
     /// False for a draft, and for an item that is hidden or sold out.
     pub available: bool,
+    /// The same, but true for an item whose SKUs say that it is sold out. It returns with any of them.
+    #[serde(skip)]
+    pub is_listed: bool,
+    /// The SKUs.
+    #[serde(serialize_with = "write_keys")]
+    pub skus: BTreeMap<String, SkuRow>,
     /// The lowest age, in years.
     pub min_age: u32,
     /// The author or the brand.
@@ -53,10 +70,46 @@ pub struct ItemRow {
     pub sensitive: Vec<String>,
     /// The vector.
     pub vector: Vec<f32>,
-    /// The fields below `attributes`.
-    pub attributes: BTreeMap<String, String>,
+    /// The price, the picture and the like, and the fields below `attributes`. A blank cell gives no value.
+    #[serde(serialize_with = "write_present")]
+    pub attributes: BTreeMap<String, Option<ItemValue>>,
     /// The position in the editorial list.
     pub editorial_rank: Option<u32>,
+}
+
+/// The value of an attribute.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum ItemValue {
+    /// A text.
+    Text(String),
+    /// A number.
+    Number(f64),
+    /// A list of texts.
+    Texts(Vec<String>),
+}
+
+/// One SKU of an item.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SkuRow {
+    /// Whether it is in stock. `None` if the file does not say.
+    pub available: Option<bool>,
+    /// Its options, and its price if the item's SKUs differ in that.
+    pub attributes: BTreeMap<String, Option<ItemValue>>,
+}
+
+fn write_keys<S: Serializer>(
+    skus: &BTreeMap<String, SkuRow>,
+    writer: S,
+) -> Result<S::Ok, S::Error> {
+    writer.collect_seq(skus.keys())
+}
+
+fn write_present<S: Serializer>(
+    values: &BTreeMap<String, Option<ItemValue>>,
+    writer: S,
+) -> Result<S::Ok, S::Error> {
+    writer.collect_map(values.iter().filter(|(_, value)| value.is_some()))
 }
 
 /// A table of items with the meanings of its columns.
@@ -64,12 +117,17 @@ struct ItemLayout {
     table: Table,
     columns: ColumnMap,
     ids: IdParser,
+    options: Vec<OptionColumns>,
+    /// Whether the file has no titles, and only changes items, as a list of prices does.
+    is_partial: bool,
 }
 
 /// A file of items that was checked to its end.
 pub struct ItemFile {
     layout: ItemLayout,
     groups: ProductGroups,
+    /// The ids of the rows that could not be read.
+    unread_ids: BTreeSet<String>,
     times: TimeRules,
     row_count: u64,
     notes: Vec<String>,
@@ -80,7 +138,7 @@ impl ItemLayout {
         let table = Table::open(path, FileContent::Items, options)?;
         let mut columns = ColumnMap::recognize(&table, FileContent::Items, &options.columns)?;
         columns.require_role(&table, Item, "name it with --column item=NAME")?;
-        // An upload replaces items. The wrong file would wipe their titles and categories.
+        // The wrong file would overwrite titles and prices.
         let is_chosen = |role| options.columns.iter().any(|choice| choice.role == role);
         let as_events = ColumnMap::recognize(&table, FileContent::Events, &[])?;
         if table.naming != ColumnNaming::Numbers
@@ -92,7 +150,9 @@ impl ItemLayout {
                 column: as_events.name_of(&table, Person).to_owned(),
             });
         }
-        if !(is_chosen(Title) || columns.has_role(Category) || columns.has_role(Vector)) {
+        let is_partial = !(is_chosen(Title)
+            || [Title, Category, Vector].iter().any(|role| columns.has_role(*role)));
+        if is_partial && !CHANGING_ROLES.iter().any(|role| columns.has_role(*role)) {
             columns.require_role(&table, Title, "name it with --column title=NAME, or store items without titles with --column title=")?;
         }
         // A product with variants has no pieces of its own, so the shop's verdict beats the count.
@@ -103,7 +163,28 @@ impl ItemLayout {
         if !is_chosen(Stock) && columns.columns_of(Available).iter().any(is_verdict) {
             columns.remove_role(Stock);
         }
-        Ok(Self { ids: IdParser::new(&table, &columns, Item, false), table, columns })
+        let has_only = |column, words| {
+            let mut values = table.sample_values(column).peekable();
+            values.peek().is_some()
+                && values.all(|value| {
+                    has_word(words, &fold_text(value.split(',').next().unwrap_or_default()))
+                })
+        };
+        if !is_chosen(ProductType)
+            && columns.columns_of(ProductType).iter().all(|column| has_only(*column, PROGRAM_TYPES))
+        {
+            columns.remove_role(ProductType);
+        }
+        for (column, name) in table.names.iter().enumerate() {
+            if has_word("item itemtype", &fold_name(name))
+                && has_only(column, "product variant sku image video rule")
+            {
+                columns.assign_if_free(RowType, column);
+            }
+        }
+        let (ids, options) =
+            (IdParser::new(&table, &columns, Item, false), offers::find_option_columns(&table));
+        Ok(Self { table, columns, ids, options, is_partial })
     }
 }
 
@@ -117,10 +198,17 @@ impl ItemFile {
         let (mut groups, mut dates, mut row_count) =
             (ProductGroups::default(), DateSurvey::default(), 0);
         let mut notes = Vec::from_iter(layout.ids.to_note());
+        let (mut product, mut ids) = (None, BTreeSet::new());
         notes.extend(layout.table.scan_rows(&mut |line, cells| {
             row_count += 1;
+            ids.extend(
+                cells
+                    .ok()
+                    .and_then(|cells| layout.columns.read_value(cells, Item))
+                    .map(str::to_owned),
+            );
             if let Ok(cells) = cells
-                && let Ok(facts) = layout.read_facts(row_count, cells)
+                && let Ok(facts) = layout.read_facts(row_count, cells, &mut product)
             {
                 groups.add_row(facts);
                 let texts =
@@ -134,8 +222,14 @@ impl ItemFile {
             ControlFlow::Continue(())
         })?);
         groups.join_variants();
+        ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
-            notes.push("No column has a title, so the items get none.".to_owned());
+            let effect = if layout.is_partial {
+                "the file only changes known items"
+            } else {
+                "new items get none"
+            };
+            notes.push(format!("No column has a title, so {effect}."));
         }
         let date_role = if layout.columns.has_role(PublishedAt) { PublishedAt } else { ExpiresAt };
         let times = dates.decide_rules(
@@ -143,15 +237,44 @@ impl ItemFile {
             options,
             &mut notes,
         )?;
-        Ok(Self { layout, groups, times, row_count, notes })
+        Ok(Self { layout, groups, unread_ids: ids, times, row_count, notes })
     }
 
     /// Returns the way in which the file is read.
     #[must_use]
     pub fn interpretation(&self) -> Interpretation {
-        self.layout.columns.to_interpretation(&self.layout.table, self.notes.clone(), |name| {
-            name.starts_with(fields::ATTRIBUTE_PREFIX)
+        let ItemLayout { table, columns, options, .. } = &self.layout;
+        let options =
+            options.iter().flat_map(|option| option.name.into_iter().chain([option.value]));
+        let options = Vec::from_iter(options.map(|column| table.column_name(column)));
+        columns.to_interpretation(table, self.notes.clone(), |name| {
+            name.starts_with(fields::ATTRIBUTE_PREFIX) || options.contains(&name)
         })
+    }
+
+    /// Returns whether a column has this role.
+    #[must_use]
+    pub fn has_column(&self, role: ColumnRole) -> bool {
+        self.layout.columns.has_role(role)
+    }
+
+    /// Returns whether each row has each column, so that a blank cell says "none". A record of JSON or XML may just
+    /// lack a field.
+    #[must_use]
+    pub fn is_table(&self) -> bool {
+        self.layout.table.naming != ColumnNaming::Paths
+    }
+
+    /// Returns whether the file has no titles, and only changes items, as a list of prices does.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.layout.is_partial
+    }
+
+    /// Returns whether any row has this id or SKU.
+    #[must_use]
+    pub fn has_id(&self, id: &str) -> bool {
+        self.groups.has_id(id) || self.unread_ids.contains(id)
     }
 
     /// Returns the number of rows, good and bad.
@@ -175,12 +298,17 @@ impl ItemFile {
     ) -> Result<ReadSummary, ReadError> {
         let (mut summary, mut remarks, mut number) =
             (ReadSummary::default(), RowReport::default(), 0);
+        let mut product = None;
         self.layout.table.scan_rows(&mut |line, cells| {
             number += 1;
-            match cells
-                .map_err(str::to_owned)
-                .and_then(|cells| self.convert_row(number, line, cells, &mut remarks))
-            {
+            match cells.map_err(str::to_owned).and_then(|cells| {
+                self.convert_row(
+                    self.layout.read_facts(number, cells, &mut product)?,
+                    line,
+                    cells,
+                    &mut remarks,
+                )
+            }) {
                 Ok(Some(item)) => {
                     summary.items += 1;
                     return visit(item);
@@ -198,12 +326,12 @@ impl ItemFile {
     /// Returns `None` for a variant.
     fn convert_row(
         &self,
-        number: u64,
+        facts: RowFacts,
         line: u64,
         cells: &StringRecord,
         remarks: &mut RowReport,
     ) -> Result<Option<ItemRow>, String> {
-        let facts = self.layout.read_facts(number, cells)?;
+        self.layout.check_price(line, cells, remarks);
         if let Some(parent) = &facts.parent {
             self.groups.find_parent(parent).ok_or(
                 "a variant whose product is not in the file; export both, or add --column parent=",
@@ -212,7 +340,7 @@ impl ItemFile {
         }
         let group =
             self.groups.find_group(&facts.id).ok_or("the file changed while it was read")?;
-        if group.main_row != number {
+        if group.main_row != facts.number {
             let is_variant =
                 !facts.skus.is_empty() || (!facts.has_title && self.layout.columns.has_role(Title));
             return if is_variant {
@@ -221,11 +349,11 @@ impl ItemFile {
                 Err("an earlier row has the same item id, and that one counts".to_owned())
             };
         }
-        let item = self.layout.read_item(line, facts.id, cells, &self.times, remarks)?;
-        let available = item.available && group.is_in_stock != Some(false);
-        if !available {
+        let mut item = self.layout.read_item(line, (facts, group), cells, &self.times, remarks)?;
+        offers::add_offers(&mut item, group, &self.groups, remarks);
+        if !item.available {
             remarks.add_row(line, "a draft, hidden or sold out, so it is not recommended");
         }
-        Ok(Some(ItemRow { available, ..item }))
+        Ok(Some(item))
     }
 }

@@ -29,24 +29,98 @@ impl VariantIndex {
 }
 
 /// The facts of a row that matter to other rows.
+#[derive(Default)]
 pub(super) struct RowFacts {
     /// The number of the row. Lines don't tell rows apart, since JSON can have all in one.
     pub(super) number: u64,
     pub(super) id: String,
     pub(super) parent: Option<String>,
+    /// The row's further ids. The catalog gets the first.
     pub(super) skus: Vec<String>,
     pub(super) has_title: bool,
+    /// Whether the row is one size of a product that need not have a row of its own.
+    pub(super) is_grouped: bool,
+    /// Whose stock counts, if the row says so.
+    pub(super) tracking: Option<StockTracking>,
+    pub(super) image: Option<String>,
+    pub(super) limits: ItemLimits,
+    pub(super) offer: Offer,
+}
+
+/// The rows whose stock counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StockTracking {
+    Nothing,
+    Product,
+}
+
+/// The limits on who sees an item. A product has those of all its rows.
+#[derive(Clone, Default)]
+pub(super) struct ItemLimits {
+    pub(super) min_age: u32,
+    pub(super) barred_in: Vec<String>,
+    pub(super) sensitive: Vec<String>,
+}
+
+/// One thing that can be bought: a variant, or a product without any.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Offer {
+    pub(super) sku: Option<String>,
     /// `None` if the row does not say.
     pub(super) is_in_stock: Option<bool>,
+    pub(super) price: Option<f64>,
+    /// Pairs such as `size` and `M`. A name is empty where only the product's first row has it.
+    pub(super) options: Vec<(String, String)>,
 }
 
 /// The rows of one item.
+#[derive(Default)]
 pub(super) struct ProductGroup {
     /// The first row with a title, or else the first row.
     pub(super) main_row: u64,
     has_title: bool,
-    /// Whether any variant is in stock. `None` if no row says.
-    pub(super) is_in_stock: Option<bool>,
+    tracking: Option<StockTracking>,
+    pub(super) image: Option<String>,
+    pub(super) limits: ItemLimits,
+    /// The offers of the rows with the product's own id.
+    own_offers: Vec<Offer>,
+    /// The offers of the rows that name it as their parent or group.
+    variant_offers: Vec<Offer>,
+}
+
+impl ProductGroup {
+    /// Returns the offers. A product with variants has no stock of its own, and passes its price on to those without one.
+    pub(super) fn list_offers(&self) -> Vec<Offer> {
+        let mut offers = self.own_offers.clone();
+        let own = offers.first().cloned().unwrap_or_default();
+        if !self.variant_offers.is_empty() {
+            let has_stock = self.variant_offers.iter().any(|offer| offer.is_in_stock.is_some());
+            let inherit = |offer: &Offer| Offer {
+                price: offer.price.or(own.price),
+                is_in_stock: if has_stock { offer.is_in_stock } else { own.is_in_stock },
+                ..offer.clone()
+            };
+            offers = self.variant_offers.iter().map(inherit).collect();
+        }
+        for offer in &mut offers {
+            match self.tracking {
+                Some(StockTracking::Nothing) => offer.is_in_stock = Some(true),
+                Some(StockTracking::Product) => offer.is_in_stock = own.is_in_stock,
+                None => {}
+            }
+            for ((name, _), (first, _)) in
+                offer.options.iter_mut().zip(&own.options).filter(|(own, _)| own.0.is_empty())
+            {
+                name.clone_from(first);
+            }
+        }
+        offers
+    }
+
+    /// Returns the product's own SKU, if only its variants can be bought.
+    pub(super) fn parent_sku(&self) -> Option<&String> {
+        self.own_offers.first().filter(|_| !self.variant_offers.is_empty())?.sku.as_ref()
+    }
 }
 
 /// All products of a file. A variant can stand anywhere, so their ids are held in memory.
@@ -62,15 +136,28 @@ impl ProductGroups {
         if row.parent.is_some() {
             return self.variants.push(row);
         }
-        let group = self.products.entry(row.id.clone()).or_insert(ProductGroup {
-            main_row: row.number,
-            has_title: row.has_title,
-            is_in_stock: None,
-        });
+        let group = self
+            .products
+            .entry(row.id.clone())
+            .or_insert(ProductGroup { main_row: row.number, ..Default::default() });
+        let is_repeated = row.has_title && group.has_title && row.skus.is_empty();
         if row.has_title && !group.has_title {
             (group.main_row, group.has_title) = (row.number, true);
         }
-        group.is_in_stock = group.is_in_stock.max(row.is_in_stock);
+        group.tracking = group.tracking.or(row.tracking);
+        group.image = group.image.take().or(row.image);
+        group.limits.min_age = group.limits.min_age.max(row.limits.min_age);
+        for (all, own) in [
+            (&mut group.limits.barred_in, row.limits.barred_in),
+            (&mut group.limits.sensitive, row.limits.sensitive),
+        ] {
+            let new = Vec::from_iter(own.into_iter().filter(|text| !all.contains(text)));
+            all.extend(new);
+        }
+        if row.offer != Offer::default() && !is_repeated {
+            if row.is_grouped { &mut group.variant_offers } else { &mut group.own_offers }
+                .push(row.offer);
+        }
         for sku in row.skus {
             self.skus.entry(sku).or_insert_with(|| row.id.clone());
         }
@@ -82,10 +169,27 @@ impl ProductGroups {
             if let Some(id) =
                 row.parent.as_deref().and_then(|parent| self.find_parent(parent)).map(str::to_owned)
             {
-                let skus = row.skus.into_iter().chain([row.id]).collect();
-                self.add_row(RowFacts { id, parent: None, skus, has_title: false, ..row });
+                self.add_row(RowFacts {
+                    id,
+                    parent: None,
+                    has_title: false,
+                    is_grouped: true,
+                    ..row
+                });
             }
         }
+    }
+
+    /// Returns whether a SKU stands for this item, and for no other.
+    pub(super) fn is_sku_of(&self, sku: &str, item: &str) -> bool {
+        sku == item
+            || (!self.products.contains_key(sku)
+                && self.skus.get(sku).is_some_and(|owner| owner == item))
+    }
+
+    /// Returns whether any row has this id.
+    pub(super) fn has_id(&self, id: &str) -> bool {
+        self.products.contains_key(id) || self.skus.contains_key(id)
     }
 
     /// Finds the item that `tee-v`, `44` or `id:44` names.

@@ -87,3 +87,78 @@ fn no_cut_file_makes_a_reader_panic() {
         }
     }
 }
+
+/// Shows the items of a file with their SKUs, creator and attributes.
+fn show_offers(path: &Path) -> Vec<String> {
+    let show = |row: &ItemRow| {
+        let all = serde_json::json!(row);
+        format!("{} {} {} {}", show_item(row), all["skus"], all["creator"], all["attributes"])
+            .replace('"', "")
+    };
+    read_items(path).unwrap().0.iter().map(show).collect()
+}
+
+#[test]
+fn the_exports_of_shops_give_products_with_their_offers() {
+    for (name, count, place, expected) in [
+        (
+            "products_export.csv",
+            4,
+            2,
+            "Beeswax Candle [] [BC-L,BC-S] Imkerei Söll {brand:Imkerei Söll,price:9.9,size:[Small,Large],tags:[wax,gift],type:Candle}",
+        ),
+        (
+            "wc-product-export.csv",
+            5,
+            0,
+            "[tee-v,tee-v-blue,tee-v-green] null {color:[Blue,Green],image:https://img.example/a.jpg,price:20.0,tags:[cotton]}",
+        ),
+        ("google-merchant.xml", 4, 0, "link:https://shop.example/p/oak-stool?a=1&b=2,price:129.5}"),
+        (
+            "bigcommerce-products.csv",
+            4,
+            0,
+            "111 Garden Apron [23|18] [APR,APR-M,APR-S] null {image:https://cdn.shop.example/301.jpg,link:/garden-apron/,price:24.0,size:[M]}",
+        ),
+        ("bigcommerce-products.csv", 4, 1, "112 Seed Tin [23|18] [TIN]"),
+        ("bigcommerce-products.csv", 4, 2, "113 Copper Can [23|18] off"),
+        ("shopware-products.csv", 4, 1, "] [SW102,SW102.1,SW102.2] Werkstatt Nord"),
+        ("shopware-products.csv", 4, 3, "] off [SW104,SW104.1,SW104.2]"),
+        ("metarank-events.jsonl", 3, 0, "item1 A Cat's Calendar [calendar|cats]"),
+    ] {
+        let items = show_offers(&sample_path(name));
+        assert!(items.len() == count && items[place].contains(expected), "{name}: {items:#?}");
+    }
+}
+
+#[test]
+fn the_sizes_of_a_feed_are_one_product() {
+    let feed = "id,item_group_id,title,size,price\nshirt-S,shirt,Shirt,S,\"1.299,00 €\"\nshirt-M,shirt,Shirt,M,1399\nbelt,,Belt,,9.5\n";
+    let expected = [
+        "shirt Shirt [] [shirt-M,shirt-S] null {price:1299.0,size:[S,M]}",
+        "belt Belt [] [] null {price:9.5}",
+    ];
+    assert_eq!(with_file(feed, show_offers), expected);
+}
+
+#[test]
+fn the_place_of_a_visit_is_no_home_and_the_year_1_is_no_time() {
+    for (name, count, expected) in [
+        (
+            "amplitude-export.json",
+            5,
+            "cust-701 vase-03 view 2026-12-08T15:00:00Z; cust-703 vase-03 purchase 2026-12-08T16:00:00Z; !5",
+        ),
+        (
+            "algolia-events.csv",
+            5,
+            "cust-7 lamp-01 cart 2026-12-01T10:02:00Z; cust-7 lamp-01 purchase",
+        ),
+        ("feedback.jsonl", 6, "; bulk-2 repo:c view;"),
+    ] {
+        let read = read_events(&sample_path(name), "");
+        assert_eq!(read.as_ref().unwrap().0.len(), count, "{name}");
+        let shown = show_result(read, show_event);
+        assert!(shown.contains(expected), "{shown}");
+    }
+}

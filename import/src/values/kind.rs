@@ -49,7 +49,7 @@ const IGNORED_ACTIONS: [(&str, &str); 4] = [
         "refunded or cancelled",
         "refund refunded orderrefunded ordercancelled return returned cancel cancelled",
     ),
-    ("taken back", "unlike unfollow unsubscribe removedfromwishlist removefromwishlist"),
+    ("taken back", "undo unlike unfollow unsubscribe removedfromwishlist removefromwishlist"),
     (
         "a step of the checkout, not yet a purchase",
         "checkout begincheckout checkoutstarted startedcheckout initiatecheckout \

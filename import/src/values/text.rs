@@ -5,8 +5,8 @@ use unicode_normalization::UnicodeNormalization as _;
 /// The words by which databases and data frames mark a missing value.
 const NULL_WORDS: [&str; 8] =
     ["null", "\\N", "nan", "nat", "<na>", "undefined", "(not set)", "(null)"];
-const HTML_TAGS: &str =
-    "a b i u s p em strong span div br font small big sup sub mark ul ol li img h1 h2 h3 h4 h5 h6";
+const HTML_TAGS: &str = "a b i u s p em strong span div br font small big sup sub mark ul ol li img h1 h2 h3 h4 h5 h6 hr \
+    meta table thead tbody tr td th blockquote section";
 const ACCENTS: [(&str, char); 14] = [
     ("àáâãäåąă", 'a'),
     ("çćč", 'c'),
@@ -79,6 +79,11 @@ fn strip_color_codes(text: &str) -> String {
 
 /// Returns one line of text without HTML, of at most 1024 bytes.
 pub(crate) fn to_plain_text(text: &str) -> String {
+    to_plain_line(text, TITLE_BYTES_MAX)
+}
+
+/// Returns one line of text without HTML, of at most `bytes_max` bytes.
+pub(crate) fn to_plain_line(text: &str, bytes_max: usize) -> String {
     let text = strip_color_codes(text);
     let mut parts = text.split('<');
     let mut bare = parts.next().unwrap_or_default().to_owned();
@@ -90,7 +95,9 @@ pub(crate) fn to_plain_text(text: &str) -> String {
             .unwrap_or_default()
             .to_lowercase();
         match part.split_once('>').filter(|_| has_word(HTML_TAGS, &name)) {
-            Some((_, rest)) if has_word("br p div li", &name) => bare.extend([" ", rest]),
+            Some((_, rest)) if has_word("br p div li td th h1 h2 h3 h4", &name) => {
+                bare.extend([" ", rest])
+            }
             Some((_, rest)) => bare.push_str(rest),
             None => bare.extend(["<", part]),
         }
@@ -104,8 +111,8 @@ pub(crate) fn to_plain_text(text: &str) -> String {
     if !plain.is_ascii() {
         plain = plain.nfc().collect();
     }
-    if plain.len() > TITLE_BYTES_MAX {
-        plain.truncate(plain.floor_char_boundary(TITLE_BYTES_MAX - '…'.len_utf8()));
+    if plain.len() > bytes_max {
+        plain.truncate(plain.floor_char_boundary(bytes_max - '…'.len_utf8()));
         plain.push('…');
     }
     plain

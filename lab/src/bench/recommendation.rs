@@ -199,11 +199,13 @@ impl SyntheticUser {
             )?;
             taken_rows.extend(near.into_iter().map(|hit| hit.row));
         }
-        let touch = |row: &RowId| PastInteraction {
-            kind: bailiwick_proto::validate::EventKind::Like,
-            item: row_to_item_id(*row),
-            weight: 1.0,
-            at: UnixMillis(0),
+        let touch = |row: &RowId| {
+            PastInteraction::new(
+                row_to_item_id(*row),
+                bailiwick_proto::validate::EventKind::Like,
+                1.0,
+                UnixMillis(0),
+            )
         };
         let history = UserHistory {
             explicit: taken_rows.iter().map(touch).collect(),
@@ -340,6 +342,8 @@ impl SlateRequest {
     /// Builds a slate and returns its number of items.
     fn count_slate_items(&self, catalog: &CatalogView<'_>, user: &SyntheticUser) -> usize {
         let request = RecommendationInput {
+            disclosure: bailiwick_node::recommend::HistoryDisclosure::Named,
+            shown: bailiwick_node::recommend::ShownItems::NONE,
             decision: &self.decision,
             query: &self.query,
             now: UnixMillis(1),

@@ -34,6 +34,12 @@ impl<T: NumberedItems> RowBinding<T> {
         }
     }
 
+    /// Forgets the row of a deleted item, since another item may get it.
+    pub(super) fn remove_row(&mut self, row: RowId) {
+        let number = self.number_by_row.get_mut(row as usize).and_then(Option::take);
+        number.and_then(|number| self.row_by_number.get_mut(number as usize)?.take());
+    }
+
     fn bind(&mut self, number: u32, row: RowId) {
         if self.value.is_known(number) {
             self.number_by_row.resize(self.number_by_row.len().max(row as usize + 1), None);

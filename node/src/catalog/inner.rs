@@ -2,17 +2,21 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
 use bailiwick_ann::{IndexOptions, LiveIndex};
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::learning::TextIndex;
 use bailiwick_core::ranking::{ItemMetadata, RowId};
-use bailiwick_proto::store::{GenerationManifest, ItemRow, SpaceRow};
+use bailiwick_proto::store::{GenerationManifest, ItemRow, NamedRowRow, SpaceRow};
+use bailiwick_proto::validate::{NamedRow, validate_row};
 use bytes::Bytes;
 use prost::Message as _;
 
 use super::RowBinding;
+use super::columns::ItemColumns;
+use super::recency::UploadTimes;
 use super::rows::{self, CatalogRowKind};
 use super::vector_mean::VectorSum;
 use crate::models::{ServedLists, ServedModel};
@@ -20,7 +24,14 @@ use crate::models::{ServedLists, ServedModel};
 #[derive(Default)]
 pub(super) struct CatalogState {
     pub(super) row_by_item: HashMap<ItemId, RowId>,
+    pub(super) row_by_sku: HashMap<ItemId, RowId>,
     pub(super) entries: Vec<Option<CatalogEntry>>,
+    /// The rows of deleted items. New items get them.
+    pub(super) free_rows: Vec<RowId>,
+    pub(super) columns: ItemColumns,
+    pub(super) upload_times: UploadTimes,
+    /// The rows of recommendations that the operator has defined.
+    pub(super) named_rows: BTreeMap<String, NamedRow>,
     pub(super) editorial_rows: BTreeMap<(u32, ItemId), RowId>,
     pub(super) newest_rows: BTreeSet<DatedRow>,
     pub(super) rows_by_category: HashMap<String, BTreeSet<DatedRow>>,
@@ -52,6 +63,9 @@ pub(super) fn date_row(metadata: &ItemMetadata, row: RowId) -> DatedRow {
 pub(super) struct CatalogEntry {
     pub(super) metadata: ItemMetadata,
     pub(super) vector: Option<Box<[f32]>>,
+    /// The hash of the vector as it was sent. An unchanged one stays where it is in the index.
+    vector_hash: u64,
+    skus: Box<[ItemId]>,
 }
 
 impl CatalogState {
@@ -82,6 +96,15 @@ impl CatalogState {
                 if let Some(item) = rows::key_to_item(key) {
                     self.remove_item(&item);
                 }
+            }
+            (Some(CatalogRowKind::NamedRow), value) => {
+                let name = String::from_utf8_lossy(key.get(1..).unwrap_or_default()).into_owned();
+                let row =
+                    value.and_then(|value| NamedRowRow::decode(value.clone()).ok()?.definition);
+                match row.and_then(|row| validate_row(&row).ok()) {
+                    Some(row) => self.named_rows.insert(name, row),
+                    None => self.named_rows.remove(&name),
+                };
             }
             _ => {}
         }
@@ -122,14 +145,55 @@ impl CatalogState {
     pub(super) fn put_item(&mut self, row: ItemRow) {
         let Some(metadata) = rows::row_to_metadata(&row) else { return };
         let at = self.get_or_assign_row(&metadata.id);
-        self.unindex(at);
-        self.index_item(at, &metadata);
-        self.texts.set_item(at, Some(&metadata));
-        let vector = self.put_vector(at, &row.vector);
+        let old = self.entries.get_mut(at as usize).and_then(Option::take);
+        self.item_count += usize::from(old.is_none());
+        self.update_lookups(at, old.as_ref().map(|old| &old.metadata), Some(&metadata));
+        let skus: Box<[_]> = row.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
+        self.update_skus(at, old.as_ref().map_or(&[], |old| &old.skus), &skus);
+        let vector_hash = hash_vector(&row.vector);
+        let vector = match old {
+            Some(old) if old.vector.is_some() && old.vector_hash == vector_hash => old.vector,
+            old => {
+                self.forget_vector(at, old);
+                self.put_vector(at, &row.vector)
+            }
+        };
         if let Some(place) = self.entries.get_mut(at as usize) {
-            self.item_count += usize::from(place.is_none());
-            *place = Some(CatalogEntry { metadata, vector });
+            *place = Some(CatalogEntry { metadata, vector, vector_hash, skus });
         }
+    }
+
+    fn update_lookups(
+        &mut self,
+        at: RowId,
+        old: Option<&ItemMetadata>,
+        new: Option<&ItemMetadata>,
+    ) {
+        self.columns.update_row(at, old, new);
+        if old.zip(new).is_some_and(|(old, new)| has_same_lookups(old, new)) {
+            return;
+        }
+        old.into_iter().for_each(|old| self.unindex_item(at, old));
+        new.into_iter().for_each(|new| self.index_item(at, new));
+        self.texts.set_item(at, new);
+    }
+
+    fn update_skus(&mut self, at: RowId, old: &[ItemId], new: &[ItemId]) {
+        if old == new {
+            return;
+        }
+        // The item that took over a SKU may have been applied first.
+        for sku in old {
+            if self.row_by_sku.get(sku) == Some(&at) {
+                self.row_by_sku.remove(sku);
+            }
+        }
+        self.row_by_sku.extend(new.iter().map(|sku| (sku.clone(), at)));
+    }
+
+    fn forget_vector(&mut self, at: RowId, old: Option<CatalogEntry>) {
+        self.idle_vectors.remove(&at);
+        old.and_then(|old| old.vector).iter().for_each(|vector| self.vector_sum.add(vector, -1.0));
     }
 
     fn put_vector(&mut self, at: RowId, vector: &[f32]) -> Option<Box<[f32]>> {
@@ -154,13 +218,15 @@ impl CatalogState {
         }
     }
 
-    /// Returns the row of an item, or a new row if it has none. Rows are never reused.
+    /// Returns the row of an item, or a free row if it has none.
     fn get_or_assign_row(&mut self, item: &ItemId) -> RowId {
         if let Some(&row) = self.row_by_item.get(item) {
             return row;
         }
-        let row = RowId::try_from(self.entries.len()).unwrap_or(RowId::MAX);
-        self.entries.push(None);
+        let row = self.free_rows.pop().unwrap_or_else(|| {
+            self.entries.push(None);
+            RowId::try_from(self.entries.len() - 1).unwrap_or(RowId::MAX)
+        });
         self.row_by_item.insert(item.clone(), row);
         self.model.iter_mut().for_each(|model| model.add_row(item, row));
         self.lists.iter_mut().for_each(|lists| lists.add_row(item, row));
@@ -173,6 +239,7 @@ impl CatalogState {
         }
         let dated = date_row(metadata, at);
         self.newest_rows.insert(dated);
+        self.upload_times.add_item(at, metadata);
         if let Some(creator) = &metadata.creator {
             self.rows_by_creator.entry(creator.clone()).or_default().insert(dated);
         }
@@ -184,47 +251,59 @@ impl CatalogState {
         }
     }
 
-    fn unindex(&mut self, at: RowId) {
-        self.idle_vectors.remove(&at);
-        let Some(Some(old)) = self.entries.get(at as usize) else { return };
-        if let Some(rank) = old.metadata.editorial_rank {
-            self.editorial_rows.remove(&(rank, old.metadata.id.clone()));
+    fn unindex_item(&mut self, at: RowId, old: &ItemMetadata) {
+        if let Some(rank) = old.editorial_rank {
+            self.editorial_rows.remove(&(rank, old.id.clone()));
         }
-        let dated = date_row(&old.metadata, at);
-        old.vector.iter().for_each(|vector| self.vector_sum.add(vector, -1.0));
+        let dated = date_row(old, at);
         self.newest_rows.remove(&dated);
-        if let Some(creator) = &old.metadata.creator
-            && let Some(rows) = self.rows_by_creator.get_mut(creator)
-        {
-            rows.remove(&dated);
-            if rows.is_empty() {
-                self.rows_by_creator.remove(creator);
-            }
-        }
-        if let Some(origin) = &old.metadata.origin
-            && let Some(count) = self.origin_counts.get_mut(origin)
+        self.upload_times.remove_item(at, old);
+        if let Some(count) =
+            old.origin.as_ref().and_then(|origin| self.origin_counts.get_mut(origin))
         {
             *count = count.saturating_sub(1);
         }
-        for category in &old.metadata.category {
-            if let Some(rows) = self.rows_by_category.get_mut(category) {
-                rows.remove(&dated);
+        for (sets, names) in [
+            (&mut self.rows_by_creator, old.creator.as_slice()),
+            (&mut self.rows_by_category, &old.category),
+        ] {
+            for name in names {
+                if sets.get_mut(name).is_some_and(|rows| rows.remove(&dated) && rows.is_empty()) {
+                    sets.remove(name);
+                }
             }
         }
     }
 
     fn remove_item(&mut self, item: &ItemId) {
-        let Some(at) = self.row_by_item.get(item).copied() else { return };
-        self.unindex(at);
-        self.texts.set_item(at, None);
-        if let Some(place) = self.entries.get_mut(at as usize) {
-            self.item_count -= usize::from(place.is_some());
-            *place = None;
-        }
-        if let Some(index) = &self.item_index {
-            index.remove(at);
-        }
+        let Some(at) = self.row_by_item.remove(item) else { return };
+        let Some(old) = self.entries.get_mut(at as usize).and_then(Option::take) else { return };
+        self.item_count -= 1;
+        self.update_lookups(at, Some(&old.metadata), None);
+        self.update_skus(at, &old.skus, &[]);
+        self.forget_vector(at, Some(old));
+        self.item_index.iter().for_each(|index| _ = index.remove(at));
+        self.model.iter_mut().for_each(|model| model.remove_row(at));
+        self.lists.iter_mut().for_each(|lists| lists.remove_row(at));
+        self.free_rows.push(at);
     }
+}
+
+/// Returns whether a change leaves orders and texts alone, as one of price or stock does.
+fn has_same_lookups(old: &ItemMetadata, new: &ItemMetadata) -> bool {
+    (&old.title, &old.description, &old.category, &old.creator, &old.origin)
+        == (&new.title, &new.description, &new.category, &new.creator, &new.origin)
+        && (old.published, old.added, old.editorial_rank)
+            == (new.published, new.added, new.editorial_rank)
+        && TextIndex::ATTRIBUTES
+            .iter()
+            .all(|name| old.find_attribute(name) == new.find_attribute(name))
+}
+
+fn hash_vector(vector: &[f32]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    vector.iter().for_each(|value| hasher.write_u32(value.to_bits()));
+    hasher.finish()
 }
 
 #[cfg(test)]

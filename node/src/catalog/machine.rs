@@ -1,13 +1,11 @@
-//! The state machine of the catalog: it puts and deletes items.
+//! The state machine of the catalog: it changes items, named rows and the vector space.
 
 use std::sync::Arc;
 
 use bailiwick_ann::{Metric, VectorSpace};
 use bailiwick_core::limits;
 use bailiwick_proto::store::catalog_command::Change as Command;
-use bailiwick_proto::store::{
-    CatalogCommand, CatalogOutcome, HideItem, ItemRefusal, ItemRow, SpaceRow,
-};
+use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, NamedRowRow, SpaceRow};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
@@ -15,7 +13,8 @@ use bailiwick_raft::store::machine::{
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::rows::{FORMAT, GENERATION_KEY, SPACE_KEY, item_key, row_to_metadata, space_to_row};
+use super::item_changes::{delete_item, hide_item, patch_items, put_items};
+use super::rows::{FORMAT, GENERATION_KEY, SPACE_KEY, named_row_key, space_to_row};
 use crate::catalog::index_manifest;
 use crate::catalog::view::ItemCatalog;
 
@@ -45,77 +44,15 @@ pub(super) fn read_space(view: &StateView<'_>) -> Option<SpaceRow> {
 }
 
 /// Returns the dimensions of the vector space. The first vector sets them.
-fn read_dimensions(view: &StateView<'_>) -> Option<u32> {
+pub(super) fn read_dimensions(view: &StateView<'_>) -> Option<u32> {
     read_space(view).map(|space| space.dimensions)
 }
 
-fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
-    if item.format > FORMAT {
-        return Err(format!("format {} is newer than {FORMAT}", item.format));
-    }
-    row_to_metadata(item).ok_or("the item is not well-formed")?;
-    if item.vector.iter().any(|x| !x.is_finite()) {
-        return Err("the vector holds a value that is not finite".into());
-    }
-    let found = u32::try_from(item.vector.len()).unwrap_or(u32::MAX);
-    match dimensions {
-        Some(wanted) if found != 0 && found != wanted => Err(format!(
-            "the vector has {found} dimensions, the catalog's have {wanted}; \
-             to change to this length, send PUT /v1/vectors with {{\"dimensions\": {found}}}"
-        )),
-        _ if item.encoded_len() > limits::VALUE_BYTES_MAX => Err(format!(
-            "the item has {} bytes, at most {} fit",
-            item.encoded_len(),
-            limits::VALUE_BYTES_MAX
-        )),
-        _ => Ok(()),
-    }
-}
-
-/// Stores items. From log version 7 on, a new item gets the time `added_ms`, and any other keeps its own.
-fn put_items(
-    items: Vec<ItemRow>,
-    added_ms: Option<i64>,
-    view: &mut StateView<'_>,
-) -> CatalogOutcome {
-    let mut outcome = CatalogOutcome::default();
-    let mut dimensions = read_dimensions(view);
-    for (position, item) in (0..).zip(items) {
-        let put = check_item(&item, dimensions).and_then(|()| {
-            if dimensions.is_none() && !item.vector.is_empty() {
-                dimensions = u32::try_from(item.vector.len()).ok();
-                put_space(dimensions.unwrap_or_default(), view)?;
-            }
-            let key = item_key(&item.item);
-            let stored = || ItemRow::decode(view.get(&key)?).ok().map(|row| row.added_ms);
-            let added_ms = added_ms.map_or(0, |now| stored().unwrap_or(now));
-            view.put(&key, ItemRow { added_ms, ..item }.encode_to_vec())
-                .map_err(|refusal| refusal.to_string())
-        });
-        match put {
-            Ok(()) => outcome.changed += 1,
-            Err(error) => outcome.refusals.push(ItemRefusal { position, error }),
-        }
-    }
-    outcome
-}
-
-fn put_space(dimensions: u32, view: &mut StateView<'_>) -> Result<(), String> {
+pub(super) fn put_space(dimensions: u32, view: &mut StateView<'_>) -> Result<(), String> {
     let dimensions = usize::try_from(dimensions).unwrap_or(usize::MAX);
     let space = VectorSpace { model: DEFAULT_MODEL.into(), dimensions, metric: Metric::Cosine };
     let space = space_to_row(&space);
     view.put(SPACE_KEY, space.encode_to_vec()).map_err(|refusal| refusal.to_string())
-}
-
-fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
-    let stored = view.get(&item_key(&hide.item)).and_then(|row| ItemRow::decode(row).ok());
-    // The item may have a vector of an earlier length.
-    let row = stored
-        .map(|row| ItemRow { hidden: hide.hidden, ..row })
-        .filter(|row| check_item(row, None).is_ok());
-    let is_put =
-        row.is_some_and(|row| view.put(&item_key(&hide.item), row.encode_to_vec()).is_ok());
-    CatalogOutcome { changed: u32::from(is_put), ..CatalogOutcome::default() }
 }
 
 /// Changes the vector space. The items' rows stay as they are, so the change can be taken back.
@@ -133,13 +70,25 @@ fn resize_vectors(dimensions: u32, view: &mut StateView<'_>) -> CatalogOutcome {
     }
 }
 
-fn delete_item(item: &str, view: &mut StateView<'_>) -> CatalogOutcome {
-    let key = item_key(item);
-    let exists = view.get(&key).is_some();
-    if exists {
-        view.delete(&key);
-    }
-    CatalogOutcome { changed: u32::from(exists), ..CatalogOutcome::default() }
+/// Defines a row, or deletes its definition.
+fn set_named_row(
+    name: &str,
+    row: Option<&NamedRowRow>,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
+    let key = named_row_key(name);
+    let changed = match row.map(NamedRowRow::encode_to_vec) {
+        Some(row) if row.len() > limits::VALUE_BYTES_MAX => {
+            return refused_outcome(&format!(
+                "the row has {} bytes, at most {} fit",
+                row.len(),
+                limits::VALUE_BYTES_MAX
+            ));
+        }
+        Some(row) => view.put(&key, row).is_ok(),
+        None => view.get(&key).inspect(|_| view.delete(&key)).is_some(),
+    };
+    CatalogOutcome { changed: changed.into(), ..CatalogOutcome::default() }
 }
 
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
@@ -163,6 +112,12 @@ impl StateMachine for CatalogMachine {
             Ok((Command::PutItems(put), at_ms)) => {
                 put_items(put.items, (at.log_version >= LogVersion::SEVENTH).then_some(at_ms), view)
             }
+            Ok((Command::PatchItems(change), at_ms)) => patch_items(change.patches, at_ms, view),
+            Ok((Command::PutNamedRow(row), _)) => match &row.definition {
+                Some(definition) => set_named_row(&definition.name, Some(&row), view),
+                None => refused_outcome("the row has no definition"),
+            },
+            Ok((Command::DeleteNamedRow(name), _)) => set_named_row(&name, None, view),
             Ok((Command::HideItem(hide), _)) => hide_item(&hide, view),
             Ok((Command::ResizeVectors(dimensions), _)) => resize_vectors(dimensions, view),
             Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, view),

@@ -1,19 +1,27 @@
 //! The item catalog: its replicated rows, and its copy in each node's memory.
 
 mod binding;
+mod columns;
 mod index_manifest;
 mod inner;
+mod item_changes;
 mod machine;
 mod proof_check;
+pub(crate) mod read;
+mod recency;
 mod rows;
+mod skus;
 mod vector_mean;
 mod view;
 
 pub use binding::RowBinding;
+pub use columns::{AttributeCounts, PassingRows};
 pub use index_manifest::check_catalog_proposal;
+pub use item_changes::NO_SUCH_ITEM;
 pub use machine::{CatalogMachine, decode_catalog_command};
 pub use proof_check::ProofCheckingMachine;
-pub use rows::{FORMAT, record_to_row, row_to_metadata, space_to_row};
+pub use read::read_item;
+pub use rows::{FORMAT, patch_to_command, record_to_row, row_to_metadata, space_to_row};
 pub use view::{CatalogView, ItemCatalog, ItemIndexError};
 
 #[cfg(test)]

@@ -3,9 +3,11 @@
 use bailiwick_ann::{AnnError, Metric, VectorSpace};
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::ranking::ItemMetadata;
-use bailiwick_proto::store::{ItemRow, SpaceRow};
+use bailiwick_proto::store::{ItemPatch, ItemRow, SpaceRow, StoredSku};
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::{ItemRecord, normalize_text};
+use bailiwick_proto::validate::{ItemRecord, PatchRecord, normalize_text};
+
+use super::skus::{combine_attributes, is_available, is_in_stock};
 
 /// The version of the catalog's commands and rows.
 pub const FORMAT: u32 = 1;
@@ -22,6 +24,10 @@ pub(super) enum CatalogRowKind {
     Space,
     /// `g` -> the latest generation of the index
     Generation,
+    /// `k` + SKU -> the item that it belongs to
+    SkuOwner,
+    /// `r` + name -> a row of recommendations that the operator has defined
+    NamedRow,
 }
 
 impl CatalogRowKind {
@@ -30,6 +36,8 @@ impl CatalogRowKind {
             Some(b'i') => Some(Self::Item),
             Some(b's') => Some(Self::Space),
             Some(b'g') => Some(Self::Generation),
+            Some(b'k') => Some(Self::SkuOwner),
+            Some(b'r') => Some(Self::NamedRow),
             _ => None,
         }
     }
@@ -38,6 +46,14 @@ impl CatalogRowKind {
 /// Returns the key of an item's row.
 pub(super) fn item_key(item: &str) -> Vec<u8> {
     [b"i", item.as_bytes()].concat()
+}
+
+pub(super) fn sku_key(sku: &str) -> Vec<u8> {
+    [b"k", sku.as_bytes()].concat()
+}
+
+pub(super) fn named_row_key(name: &str) -> Vec<u8> {
+    [b"r", name.as_bytes()].concat()
 }
 
 /// The key of the vector space's row.
@@ -82,6 +98,32 @@ fn ms_to_rfc3339(ms: i64) -> Option<String> {
 /// Returns the row of a checked item.
 #[must_use]
 pub fn record_to_row(item: ItemRecord) -> ItemRow {
+    let mut row = record_to_values(item);
+    drop_null_attributes(&mut row);
+    row
+}
+
+pub(super) fn drop_null_attributes(row: &mut ItemRow) {
+    for attributes in
+        row.skus.iter_mut().map(|sku| &mut sku.attributes).chain([&mut row.typed_attributes])
+    {
+        attributes.retain(|_, value| value.borrowed().is_some());
+    }
+}
+
+/// Returns a checked change as a command holds it.
+#[must_use]
+pub fn patch_to_command(patch: PatchRecord) -> ItemPatch {
+    let fields = patch.fields.into_iter().map(str::to_owned).collect();
+    ItemPatch { values: Some(record_to_values(patch.values)), fields, create: patch.create }
+}
+
+fn record_to_values(item: ItemRecord) -> ItemRow {
+    let to_sku = |(sku, v1::SkuDetails { available, attributes }): (ItemId, _)| StoredSku {
+        sku: sku.to_string(),
+        available,
+        attributes,
+    };
     let barred_in = item.barred_in.iter().map(|place| place.to_string()).collect();
     ItemRow {
         format: FORMAT,
@@ -99,6 +141,9 @@ pub fn record_to_row(item: ItemRecord) -> ItemRow {
         hidden: !item.available,
         vector: item.vector,
         attributes: item.attributes,
+        typed_attributes: item.typed_attributes,
+        description: item.description,
+        skus: item.skus.into_iter().map(to_sku).collect(),
         sensitive: item.sensitive,
         editorial_rank: item.editorial_rank.unwrap_or_default(),
     }
@@ -110,7 +155,19 @@ fn non_empty(text: String) -> Option<String> {
 
 /// Returns the public form of a row.
 pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
+    let to_details = |sku: StoredSku| {
+        (
+            sku.sku,
+            v1::SkuDetails { available: sku.available.or(Some(true)), attributes: sku.attributes },
+        )
+    };
+    let has_details = |sku: &StoredSku| !is_in_stock(sku) || !sku.attributes.is_empty();
     v1::Item {
+        available: Some(is_available(&row)),
+        skus: row.skus.iter().map(|sku| sku.sku.clone()).collect(),
+        sku_details: row.skus.into_iter().filter(has_details).map(to_details).collect(),
+        description: non_empty(row.description),
+        typed_attributes: row.typed_attributes,
         published_at: ms_to_rfc3339(row.published_ms),
         expires_at: ms_to_rfc3339(row.expires_ms),
         item: row.item,
@@ -121,7 +178,6 @@ pub(super) fn row_to_item(row: ItemRow) -> v1::Item {
         origin: non_empty(row.origin),
         min_age: row.min_age,
         barred_in: row.barred_in,
-        available: Some(!row.hidden),
         vector: row.vector,
         attributes: row.attributes,
         sensitive: row.sensitive,
@@ -147,7 +203,9 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
         expires: (row.expires_ms != 0).then_some(UnixMillis(row.expires_ms)),
         min_age: u8::try_from(row.min_age).ok()?,
         barred_in: barred.ok()?,
-        available: !row.hidden,
+        available: is_available(row),
+        description: normalize_text(row.description.clone()),
+        attributes: combine_attributes(row),
         is_sensitive: !row.sensitive.is_empty(),
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
     })

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::ranking::{ItemLookup as _, RowId};
 use bailiwick_proto::store::catalog_command::Change as Command;
-use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PutItems};
+use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PatchItems, PutItems};
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::validate_item;
+use bailiwick_proto::validate::{validate_item, validate_patch};
 use bailiwick_raft::store::group::{AppliedUpdate, GroupStore};
 use bailiwick_raft::store::machine::{
     CommandPosition, StateChange, StateMachine as _, StateReader,
@@ -16,7 +16,7 @@ use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogId, LogVersion};
 use prost::Message as _;
 
-use super::{CatalogMachine, FORMAT, ItemCatalog, record_to_row};
+use super::{CatalogMachine, FORMAT, ItemCatalog, patch_to_command, record_to_row};
 
 pub(crate) struct CatalogReplica {
     pub(crate) catalog: Arc<ItemCatalog>,
@@ -83,6 +83,22 @@ impl CatalogReplica {
         let changed = u32::try_from(items.len()).unwrap();
         let outcome = self.apply(Command::PutItems(PutItems { items }));
         assert_eq!((outcome.changed, outcome.refused.as_str()), (changed, ""));
+    }
+
+    /// Applies a partial change. Returns the refusal, if there is one.
+    pub(crate) fn patch_item(&mut self, change: serde_json::Value) -> Option<String> {
+        let patch = validate_patch(serde_json::from_value(change).unwrap()).unwrap();
+        let patches = vec![patch_to_command(patch)];
+        self.apply(Command::PatchItems(PatchItems { patches }))
+            .refusals
+            .pop()
+            .map(|refusal| refusal.error)
+    }
+
+    pub(crate) fn read_item(&self, id: &str) -> serde_json::Value {
+        serde_json::json!(
+            super::read::read_item(&self.group.reader(), &id.parse().unwrap()).unwrap()
+        )
     }
 
     pub(crate) fn delete_item(&mut self, item: &str) {

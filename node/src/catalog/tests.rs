@@ -9,6 +9,8 @@ use prost::Message as _;
 use super::testing::{CatalogReplica, test_item};
 use super::{FORMAT, check_catalog_proposal};
 
+mod item_changes;
+
 /// Returns a manifest that the third entry of a log may publish.
 fn good() -> GenerationManifest {
     GenerationManifest {

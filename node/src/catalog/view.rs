@@ -2,25 +2,24 @@
 //!
 //! It is derived from the group's rows alone, so it can always be rebuilt.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
-use bailiwick_core::ids::ItemId;
+use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::learning::TextIndex;
-use bailiwick_core::ranking::{ItemLookup, ItemMetadata, RowId};
-use bailiwick_proto::store::{GenerationManifest, ItemRow};
+use bailiwick_core::ranking::{AttributeFilter, ItemLookup, ItemMetadata, RowId};
+use bailiwick_proto::store::GenerationManifest;
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::validate_item;
+use bailiwick_proto::validate::{NamedRow, validate_item};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
-use prost::Message as _;
 
-use super::RowBinding;
 use super::inner::{CatalogState, date_row};
 use super::rows::{self, GENERATION_KEY, SPACE_KEY};
+use super::{AttributeCounts, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
 /// The number of rows read at a time when the catalog is loaded.
@@ -60,15 +59,6 @@ impl ItemCatalog {
     /// Returns the latest generation of the index that the group has published.
     pub fn published_generation(&self) -> Option<Arc<GenerationManifest>> {
         self.view().0.published_generation.clone()
-    }
-
-    /// Reads the public form of an item from the group's rows.
-    ///
-    /// # Errors
-    /// [`StoreError`] when the row can't be read.
-    pub fn read_item(reader: &StateReader, item: &ItemId) -> Result<Option<v1::Item>, StoreError> {
-        let value = reader.get(&rows::item_key(item.as_str()))?;
-        Ok(value.and_then(|value| ItemRow::decode(value).ok()).map(rows::row_to_item))
     }
 
     /// Returns the dimensions of the vector space, once it is fixed.
@@ -125,12 +115,14 @@ impl ItemCatalog {
                 fresh.apply_row(key, Some(&value));
             }
         }
-        let mut after: Option<Bytes> = None;
-        loop {
-            let page = reader.scan_prefix(b"i", after.as_deref(), ROWS_PER_PAGE)?;
-            let Some(last) = page.last() else { break };
-            after = Some(last.key.clone());
-            page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));
+        for prefix in [b"i", b"r"] {
+            let mut after: Option<Bytes> = None;
+            loop {
+                let page = reader.scan_prefix(prefix, after.as_deref(), ROWS_PER_PAGE)?;
+                let Some(last) = page.last() else { break };
+                after = Some(last.key.clone());
+                page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));
+            }
         }
         fresh.applied_index = applied;
         let mut state = self.state.write();
@@ -146,10 +138,16 @@ impl ItemCatalog {
 pub struct CatalogView<'a>(RwLockReadGuard<'a, CatalogState>);
 
 impl CatalogView<'_> {
-    /// Returns the row of an item, if the item exists.
+    /// Returns the row of an item or of a SKU, if it exists.
     #[must_use]
     pub fn find_row(&self, item: &ItemId) -> Option<RowId> {
-        self.0.row_by_item.get(item).copied().filter(|&row| self.metadata(row).is_some())
+        self.0.row_by_item.get(item).or_else(|| self.0.row_by_sku.get(item)).copied()
+    }
+
+    /// Returns the id of the item that a SKU belongs to.
+    #[must_use]
+    pub fn find_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
+        self.metadata(*self.0.row_by_sku.get(sku)?).map(|item| &item.id)
     }
 
     /// Returns the rows of the editorial list, in its order.
@@ -183,17 +181,38 @@ impl CatalogView<'_> {
         self.0.rows_by_category.get(category).into_iter().flatten().map(|(.., row)| *row)
     }
 
-    /// Returns the rows of any of these categories, if they are at most `most`. A row in two categories counts
-    /// twice.
+    /// Returns all rows, the latest first. An item without a date counts from its first upload.
+    pub fn latest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
+        self.0.upload_times.merge_with(&self.0.newest_rows)
+    }
+
+    /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
     #[must_use]
-    pub fn rows_in_categories<'a>(
-        &self,
-        categories: impl Iterator<Item = &'a str> + Clone,
-        most: usize,
-    ) -> Option<BTreeSet<RowId>> {
-        let find_rows = |category: &str| self.0.rows_by_category.get(category);
-        let count: usize = categories.clone().filter_map(find_rows).map(BTreeSet::len).sum();
-        (count <= most).then(|| categories.flat_map(|name| self.rows_in_category(name)).collect())
+    pub fn filled_at(&self) -> UnixMillis {
+        self.0.upload_times.filled_at()
+    }
+
+    /// Returns the available rows that pass a filter.
+    #[must_use]
+    pub fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
+        self.0.columns.find_passing(filter)
+    }
+
+    /// Returns how many items have an attribute.
+    #[must_use]
+    pub fn count_values(&self, attribute: &str) -> AttributeCounts {
+        self.0.columns.count_values(attribute)
+    }
+
+    /// Returns the names that a filter can use.
+    pub fn attribute_names(&self) -> impl Iterator<Item = &str> {
+        self.0.columns.list_names()
+    }
+
+    /// Returns the rows of recommendations that the operator has defined.
+    #[must_use]
+    pub fn named_rows(&self) -> &BTreeMap<String, NamedRow> {
+        &self.0.named_rows
     }
 
     /// Returns all items with their rows.
@@ -311,6 +330,6 @@ mod tests {
         let reader = unreadable_group("catalog-0");
         assert!(catalog.reload(&reader, 2).is_err());
         assert_eq!(catalog.view().len(), 1);
-        assert!(ItemCatalog::read_item(&reader, &"a".parse().unwrap()).is_err());
+        assert!(crate::catalog::read::read_item(&reader, &"a".parse().unwrap()).is_err());
     }
 }

@@ -54,7 +54,7 @@ impl DataKey {
         random_bytes(entropy).map(|bytes| Self(SecretKey::new(bytes)))
     }
 
-    pub(super) fn from_secret(secret: SecretKey) -> Self {
+    pub(crate) fn from_secret(secret: SecretKey) -> Self {
         Self(secret)
     }
 

@@ -18,8 +18,7 @@ use super::fit::FitKind;
 use super::history::PastInteraction;
 use super::plan::RankingPlan;
 use super::seeds::SeedItems;
-use super::sources::PopularSource;
-use super::trending::TrendSource;
+use super::sources::{PopularSource, TrendSource};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
 use crate::models::ServedLists;
 use crate::users::EventKind;
@@ -133,8 +132,9 @@ impl BlendLesson<'_> {
             constraints: Default::default(),
             objectives: Default::default(),
             exploration: Default::default(),
+            pins: Vec::new(),
         };
-        let plan = RankingPlan::new(evidence, vec![seeds], None);
+        let plan = RankingPlan::new(evidence, vec![seeds]);
         let sources = plan.build_blend_sources(&Blends::default(), self.popular);
         let candidates = collect_scores(&rules, &sources, &filters, evidence.catalog);
         let place = candidates.iter().position(|candidate| candidate.row == taken)?;
@@ -154,13 +154,13 @@ fn build_seeds(
         Vec::from_iter(last.filter_map(|item| lists.number_to_row(*item)))
     };
     match occasion {
-        Occasion::Guest => SeedItems::from_viewed_item(None),
-        Occasion::InView => SeedItems::from_viewed_item(last_rows(1).pop()),
+        Occasion::Guest => SeedItems::from_viewed_items(None),
+        Occasion::InView => SeedItems::from_viewed_items(last_rows(1)),
         Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
         Occasion::Profile => {
             let to_interaction = |(item, at): (u32, UnixMillis)| {
                 let item = lists.numbering.item_ids().get(item as usize)?.clone();
-                Some(PastInteraction { item, kind: EventKind::View, weight: 1.0, at })
+                Some(PastInteraction::new(item, EventKind::View, 1.0, at))
             };
             let history: Vec<_> = before.events().filter_map(to_interaction).collect();
             SeedItems::from_history(Signal::Behavior, history.iter(), catalog, moment)

@@ -1,15 +1,18 @@
 //! Explanations of a slate: the items in the answer, and for each item the signals that brought it.
 
+use std::collections::BTreeSet;
+
 use bailiwick_core::ranking::{
-    BlendPart, ExplorationOptions, ExploredRow, ItemLookup, Occasion, RankingParameter,
-    RankingResult, ScoredItem, SourceScore, UnmetConstraint,
+    AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
+    PinnedRow, RankingParameter, RankingResult, ScoredItem, SourceScore, UnmetConstraint,
 };
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 
 use super::UserHistory;
 use super::fit::FitKind;
-use super::reasons::{sentence_with_title, sentence_without_title};
+use super::reasons::{SIMILAR_TO, sentence_with_title, sentence_without_title};
+use super::sources::BoostSource;
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +30,10 @@ pub fn items_to_proto(
     catalog: &dyn ItemLookup,
     history: &UserHistory,
     disclosure: HistoryDisclosure,
+    include: &BTreeSet<String>,
 ) -> Vec<v1::RankedItem> {
     let explainer = SlateExplainer { catalog, history, disclosure };
-    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item)).collect()
+    ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)).collect()
 }
 
 struct SlateExplainer<'a> {
@@ -39,10 +43,16 @@ struct SlateExplainer<'a> {
 }
 
 impl SlateExplainer<'_> {
-    fn item_to_proto(&self, item: &ScoredItem) -> Option<v1::RankedItem> {
+    fn item_to_proto(
+        &self,
+        item: &ScoredItem,
+        include: &BTreeSet<String>,
+    ) -> Option<v1::RankedItem> {
         let metadata = self.catalog.metadata(item.row)?;
         let is_reason = |(score, share): &&(SourceScore, f32)| {
-            ScoredItem::is_reason(*share, item.score) || score.source == ExplorationOptions::NAME
+            ScoredItem::is_reason(*share, item.score)
+                || [ExplorationOptions::NAME, PinnedRow::NAME, BoostSource::NAME]
+                    .contains(&score.source)
         };
         let mut why: Vec<v1::Why> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
@@ -55,7 +65,16 @@ impl SlateExplainer<'_> {
             }
         }
         let (score, title) = (f64::from(item.score), metadata.title.clone());
-        Some(v1::RankedItem { item: metadata.id.to_string(), score, title, why })
+        let attributes = include
+            .iter()
+            .filter_map(|name| Some((name.clone(), find_included(metadata, name)?.into())));
+        Some(v1::RankedItem {
+            item: metadata.id.to_string(),
+            score,
+            title,
+            why,
+            attributes: attributes.collect(),
+        })
     }
 
     fn reason_to_proto(&self, score: &SourceScore) -> v1::Why {
@@ -70,11 +89,13 @@ impl SlateExplainer<'_> {
             from: from.map(|seed| seed.id.to_string()),
             ..v1::Why::default()
         };
-        (why.key, why.text) = match fit.zip(from.filter(|seed| !seed.title.trim().is_empty())) {
-            Some((fit, seed)) => {
-                let is_similarity = matches!(fit.part, BlendPart::Model | BlendPart::Vectors);
+        (why.key, why.text) = match from.filter(|seed| !seed.title.trim().is_empty()) {
+            Some(seed) => {
+                let is_similarity = fit
+                    .is_some_and(|fit| matches!(fit.part, BlendPart::Model | BlendPart::Vectors));
                 let kind = (is_personal && is_similarity).then(|| self.history.find_kind(&seed.id));
-                let (key, text) = sentence_with_title(fit, kind.flatten());
+                let (key, text) =
+                    fit.map_or(SIMILAR_TO, |fit| sentence_with_title(fit, kind.flatten()));
                 why.values.insert("title".into(), seed.title.clone());
                 (key.into(), format!("{text} {}", seed.title))
             }
@@ -85,6 +106,13 @@ impl SlateExplainer<'_> {
         };
         why
     }
+}
+
+/// Returns an attribute, or else a field of this name.
+fn find_included<'a>(item: &'a ItemMetadata, name: &str) -> Option<AttributeRef<'a>> {
+    let description =
+        Some(&item.description).filter(|text| name == "description" && !text.is_empty());
+    item.find_attribute(name).or(item.find_value(name)).or(description.map(AttributeRef::Text))
 }
 
 /// Returns the sources that contributed to the slate with the weights that were used, largest first.
@@ -142,8 +170,7 @@ mod tests {
     fn explain(title: &str, kind: EventKind) -> v1::Why {
         let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };
         let catalog = ItemCatalog::standalone(None, vec![item]);
-        let taken =
-            PastInteraction { item: "u1".parse().unwrap(), kind, weight: 1.0, at: UnixMillis(0) };
+        let taken = PastInteraction::new("u1".parse().unwrap(), kind, 1.0, UnixMillis(0));
         let history = UserHistory { behavior: vec![taken], ..UserHistory::default() };
         let score =
             SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };

@@ -4,66 +4,73 @@ use std::collections::BTreeSet;
 
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
-    AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter,
-    MinAgeFilter, RowId, UnavailableFilter,
+    AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
+    JurisdictionFilter, MinAgeFilter, RowId, UnavailableFilter,
 };
+use bailiwick_proto::validate::RowKind;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
+use super::row::{HiddenEvents, RequestedRow};
 use super::{RecommendationInput, items_to_rows};
-use crate::catalog::CatalogView;
+use crate::catalog::{CatalogView, PassingRows};
 
-/// The divisor of the catalog's size up to which requested categories count as small. If they cover at most 1/8
-/// of the catalog, their rows are passed to the index as an explicit list.
-const CATEGORY_ROWS_DIVISOR: usize = 8;
-
-/// The most rows of requested categories that are passed on as a list. More rows need no list, because a search then
-/// finds some soon.
-const CATEGORY_ROWS_MAX: usize = 50_000;
+/// Returns the rows that the request's filter, the row's filter and the candidates leave. `None` stands for all.
+pub(super) fn find_passing_rows(
+    request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
+    catalog: &CatalogView<'_>,
+) -> Option<PassingRows> {
+    let query = request.query;
+    // The category in view can't lead a row that has one order, so it narrows that row.
+    let category = query.category.iter().filter(|_| RequestedRow::is_plain(row.kind));
+    let category =
+        category.map(|name| AttributeCondition::from_any("category", vec![name.clone()]));
+    let conditions =
+        query.filter.conditions().chain(row.definition.filter.conditions.iter().cloned());
+    let filter = AttributeFilter { conditions: conditions.chain(category).collect() };
+    let passing = (!filter.conditions.is_empty()).then(|| catalog.find_passing(filter));
+    let Some(candidates) = &query.candidates else { return passing };
+    let candidates = items_to_rows(catalog, candidates).into_iter();
+    Some(candidates.filter(|row| passing.as_ref().is_none_or(|rows| rows.contains(*row))).collect())
+}
 
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
+    passing: Option<PassingRows>,
 ) -> Vec<Box<dyn CandidateFilter>> {
     let query = request.query;
-    let named = query.exclude.iter().chain(&query.session).chain(&query.item);
-    let mut hidden: BTreeSet<RowId> = items_to_rows(catalog, named).into_iter().collect();
+    let in_view = query.item.iter().chain(&query.items);
+    let session = query.session.iter().filter(|_| row.kind != RowKind::Again);
+    let named =
+        query.exclude.iter().chain(in_view.chain(session).filter(|_| query.candidates.is_none()));
+    let mut excluded: BTreeSet<RowId> = items_to_rows(catalog, named).into_iter().collect();
     if is_planted(Mutant::ShowExcluded) {
-        hidden.clear();
+        excluded.clear();
     }
     let blocked = items_to_rows(catalog, &request.history.blocked).into_iter().collect();
-    let mut filters: Vec<Box<dyn CandidateFilter>> = vec![
-        Box::new(UnavailableFilter),
+    let mut seen = match row.hidden_events(query) {
+        // Seen items are behavior. Without that signal, the app may send `exclude`.
+        HiddenEvents::All if !request.decision.granted_signals.contains(Signal::Behavior) => {
+            BTreeSet::new()
+        }
+        HiddenEvents::All => request.history.seen_rows(catalog),
+        HiddenEvents::Kinds(kinds) => request.history.find_rows_with(kinds, catalog),
+    };
+    seen.retain(|row| request.can_use_row(catalog, *row));
+    let mut filters: Vec<Box<dyn CandidateFilter>> =
+        Vec::from_iter(passing.map(|rows| Box::new(rows) as _));
+    filters.extend([
+        Box::new(UnavailableFilter) as Box<dyn CandidateFilter>,
         Box::new(ExpiryFilter { now: request.now }),
         Box::new(JurisdictionFilter { location: request.location.to_canonical() }),
         Box::new(MinAgeFilter { age: request.age_min }),
-        Box::new(ExcludedRowsFilter { reason: "excluded", rows: hidden }),
-        Box::new(ExcludedRowsFilter { reason: "blocked", rows: blocked }),
-    ];
-    // Seen items are behavior. Without that signal, the app may send `exclude`.
-    if request.decision.granted_signals.contains(Signal::Behavior) {
-        let mut rows = request.history.seen_rows(catalog);
-        rows.retain(|row| request.can_use_row(catalog, *row));
-        filters.push(Box::new(ExcludedRowsFilter { reason: "seen", rows }));
+    ]);
+    for (reason, rows) in [("excluded", excluded), ("blocked", blocked), ("seen", seen)] {
+        filters
+            .extend((!rows.is_empty()).then(|| Box::new(ExcludedRowsFilter { reason, rows }) as _));
     }
-    filters.push(Box::new(AttributeFilter {
-        category: query.filter.category.iter().cloned().collect(),
-        language: query.filter.language.iter().cloned().collect(),
-        creator: query.filter.creator.iter().cloned().collect(),
-    }));
+    filters.extend((request.shown.len() > 0).then(|| Box::new(request.shown.clone()) as _));
     filters
-}
-
-/// Returns the rows of the requested categories, if they are few. Only these rows can pass the filters.
-pub(super) fn category_rows(
-    request: &RecommendationInput<'_>,
-    catalog: &CatalogView<'_>,
-) -> Option<Vec<RowId>> {
-    let categories = &request.query.filter.category;
-    let rows = || {
-        let names = categories.iter().map(String::as_str);
-        let most = (catalog.len() / CATEGORY_ROWS_DIVISOR).min(CATEGORY_ROWS_MAX);
-        catalog.rows_in_categories(names, most)
-    };
-    let rows = (!categories.is_empty()).then(rows).flatten();
-    rows.map(|rows| rows.into_iter().collect())
 }

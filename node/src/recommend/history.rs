@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::RowId;
 
+use bailiwick_proto::validate::EventKindSet;
+
 use crate::catalog::CatalogView;
 use crate::users::EventKind;
 
@@ -19,6 +21,29 @@ pub struct PastInteraction {
     pub weight: f32,
     /// The time of the interaction.
     pub at: UnixMillis,
+    /// The kinds of the item's other events.
+    pub other_kinds: EventKindSet,
+    /// Whether the user bought the item at two times.
+    pub is_bought_again: bool,
+}
+
+impl PastInteraction {
+    /// Creates the interaction of an item's only event.
+    #[must_use]
+    pub fn new(item: ItemId, kind: EventKind, weight: f32, at: UnixMillis) -> Self {
+        Self {
+            item,
+            kind,
+            weight,
+            at,
+            other_kinds: EventKindSet::default(),
+            is_bought_again: false,
+        }
+    }
+
+    pub(super) fn kinds(&self) -> EventKindSet {
+        self.other_kinds.with(self.kind)
+    }
 }
 
 /// Declared interests.
@@ -64,6 +89,22 @@ impl UserHistory {
         let interactions = self.explicit.iter().chain(&self.behavior);
         let items = interactions.map(|interaction| &interaction.item).chain(&self.older_items);
         items.filter_map(|item| catalog.find_row(item)).collect()
+    }
+
+    /// Returns the rows of the items with an event of these kinds. An old item, whose kinds are not kept, counts as viewed.
+    pub(super) fn find_rows_with(
+        &self,
+        kinds: EventKindSet,
+        catalog: &CatalogView<'_>,
+    ) -> BTreeSet<RowId> {
+        let interactions =
+            self.explicit.iter().chain(&self.behavior).filter(|own| own.kinds().intersects(kinds));
+        let older = self.older_items.iter().filter(|_| kinds.contains(EventKind::View));
+        interactions
+            .map(|own| &own.item)
+            .chain(older)
+            .filter_map(|item| catalog.find_row(item))
+            .collect()
     }
 
     /// Returns the kind of event by which the user took an item. An opinion comes before an observation.

@@ -5,14 +5,16 @@ mod evidence;
 mod explain;
 mod filters;
 mod fit;
-mod following;
 mod history;
+mod notices;
+mod page;
 mod plan;
 mod popular;
 mod reasons;
+mod row;
+mod scorer;
 mod seeds;
 mod sources;
-mod trending;
 
 pub(crate) use blend_learning::BlendLesson;
 pub use explain::{
@@ -20,6 +22,8 @@ pub use explain::{
     unmet_constraints_to_proto,
 };
 pub use history::{InterestProfile, PastInteraction, UserHistory};
+pub use notices::{check_against_catalog, list_notices};
+pub use page::{PageKey, ShownItems};
 pub use popular::{PopularItems, PopularityCache};
 
 use std::cmp::Reverse;
@@ -32,7 +36,7 @@ use bailiwick_core::ranking::{
     RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
 };
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::validate::RecommendQuery;
+use bailiwick_proto::validate::{RecommendQuery, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -40,8 +44,9 @@ use tokio::task::block_in_place;
 use crate::catalog::CatalogView;
 use evidence::Evidence;
 use filters::build_filters;
-use following::FollowedSource;
 use plan::RankingPlan;
+use row::RequestedRow;
+use sources::FollowedSource;
 
 /// The number of newest items among which exploration looks for candidates.
 const EXPLORATION_ITEMS_MAX: usize = 2000;
@@ -63,6 +68,10 @@ pub struct RecommendationInput<'a> {
     pub age_min: u8,
     /// The user's history. It is empty if nothing may be read.
     pub history: &'a UserHistory,
+    /// Whether the answer may show items of that history.
+    pub disclosure: HistoryDisclosure,
+    /// The items of earlier pages.
+    pub shown: &'a ShownItems,
     /// Released popularity of this domain, best first.
     pub popular: &'a [(ItemId, f64)],
     /// The operator's objectives for slates besides relevance.
@@ -113,7 +122,11 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
     let granted = request.decision.variant.required_signals();
     let evidence =
         Evidence::from_served(catalog, request.decision.support_floor(), request.decision.k_min());
-    let plan = RankingPlan::from_request(request, &evidence, granted);
+    let row = RequestedRow::resolve(request, catalog);
+    let plan = RankingPlan::from_request(request, &row, &evidence, granted);
+    if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
+        return RankingResult::default();
+    }
     let preferred_categories = match request.objectives.has_calibration() {
         true => plan.preferred_categories(),
         false => CategoryDistribution::default(),
@@ -129,18 +142,26 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
             location: (request.objectives.has_nearness() && granted.contains(Signal::Context))
                 .then(|| request.location.clone()),
         },
-        exploration: build_exploration(request, catalog),
+        exploration: match row.is_explorable(request) {
+            true => build_exploration(request, catalog),
+            false => ExplorationOptions::default(),
+        },
+        pins: row.list_pins(request, catalog),
     };
-    let blends = evidence.lists.map(|lists| lists.blends).unwrap_or_default();
+    let blends = row.choose_blends(
+        plan.occasion(),
+        evidence.lists.map(|lists| lists.blends).unwrap_or_default(),
+    );
     let (scorer, mut sources) = (plan.build_scorer(&blends), plan.build_sources(request, &blends));
-    let filters = build_filters(request, catalog);
+    let filters = build_filters(request, &row, catalog, plan.passing.clone());
     let mut result = if request.decision.variant == AlgorithmVariant::Following
+        && row.kind == RowKind::ForYou
         && let follows = request.find_usable_rows(catalog, &request.history.follows)
         && let Some(followed) =
             FollowedSource::from_follows(catalog, &follows, &filters, rules.limit)
     {
         // Neither the operator's objectives nor chance may reorder such a list.
-        (rules.objectives, rules.exploration) = Default::default();
+        (rules.objectives, rules.exploration, rules.pins) = Default::default();
         sources.push(Box::new(followed));
         let mut result = rank_items(&rules, &sources, &filters, &scorer, catalog);
         FollowedSource::order_slate(&mut result.items);

@@ -1,15 +1,21 @@
 //! The sentences of reasons. Each has a key, by which an app translates it.
 
-use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion};
+use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion, PinnedRow};
 
 use super::fit::FitKind;
-use super::following::FollowedSource;
-use super::sources::{CategorySource, EditorialSource, InterestSource, PopularSource};
-use super::trending::TrendSource;
+use super::sources::{
+    AgainSource, BoostSource, CategorySource, EditorialSource, FollowedSource, InterestSource,
+    KindSource, LatestSource, PopularSource, QuerySource, TrendSource,
+};
 use crate::users::EventKind;
 
 /// A reason's key and its English text. The title of an item follows the text, if the reason names one.
 pub(super) type Sentence = (&'static str, &'static str);
+
+pub(super) const SIMILAR_TO: Sentence = ("similar_to", "similar to");
+const SEEN_BEFORE: &str = AgainSource::NAMES[0];
+const BOUGHT_OFTEN: &str = AgainSource::NAMES[1];
+const LEFT_IN_CART: &str = AgainSource::NAMES[2];
 
 /// Returns the sentence of a fit that names its seed. `kind` is the event by which the user took the seed.
 pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sentence {
@@ -21,7 +27,7 @@ pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sen
         (BlendPart::Texts | BlendPart::RecentTexts, _) => {
             ("shares_with", "has something in common with")
         }
-        (_, Occasion::InView) => ("similar_to", "similar to"),
+        (_, Occasion::InView) => SIMILAR_TO,
         _ => match kind.filter(|_| fit.occasion == Occasion::Profile) {
             Some(EventKind::Like) => ("you_liked", "because you liked"),
             Some(EventKind::Rate) => ("you_rated", "because you rated"),
@@ -53,9 +59,17 @@ pub(super) fn sentence_without_title(source: &str) -> Sentence {
             InterestSource::NAME => ("interests", "matches the interests you declared"),
             PopularSource::NAME => ("popular", "popular with many people here"),
             TrendSource::RISING => ("rising", "many people here take it now"),
-            TrendSource::NEW => ("new", "new in the catalog"),
+            TrendSource::NEW | LatestSource::NAME => ("new", "new in the catalog"),
             ExplorationOptions::NAME => ("explored", "new, shown to find out whom it suits"),
             EditorialSource::NAME => ("editors", "chosen by the editors"),
+            PinnedRow::NAME => ("pinned", "placed here by the operator"),
+            BoostSource::NAME => ("boosted", "promoted by the operator"),
+            QuerySource::NAME => ("query", "matches your search"),
+            KindSource::SAME => ("similar_to_in_view", "similar to the item in view"),
+            KindSource::COMPLETING => ("completes", "people here buy such items with yours"),
+            SEEN_BEFORE => (SEEN_BEFORE, "you looked at it before"),
+            BOUGHT_OFTEN => (BOUGHT_OFTEN, "you bought it more than once"),
+            LEFT_IN_CART => (LEFT_IN_CART, "you left it in your cart"),
             _ => ("catalog", "from the catalog"),
         },
     }

@@ -83,9 +83,9 @@ impl SeedItems {
         }
     }
 
-    /// Creates a seed from the item in view.
-    pub(super) fn from_viewed_item(row: Option<RowId>) -> Self {
-        let items = row.into_iter().map(|row| SeedItem { row, weight: 1.0, place: 0 }).collect();
+    /// Creates seeds from the item in view, or from those in the cart. All count the same.
+    pub(super) fn from_viewed_items(rows: impl IntoIterator<Item = RowId>) -> Self {
+        let items = rows.into_iter().map(|row| SeedItem { row, weight: 1.0, place: 0 }).collect();
         Self { occasion: Occasion::InView, signal: Signal::Context, items }
     }
 
@@ -94,12 +94,13 @@ impl SeedItems {
         self.items.iter().map(|seed| (seed.row, seed.weight))
     }
 
-    /// Returns the `most` latest items that the user took, each weighted by its place alone.
+    /// Returns the `most` latest items that the user took, each weighted by its place alone. A cart counts whole.
     pub(super) fn latest_rows(
         &self,
         most: usize,
         fade: fn(f32) -> f32,
     ) -> impl Iterator<Item = (RowId, f32)> + Clone {
+        let most = if self.occasion == Occasion::InView { usize::MAX } else { most };
         let taken = self.items.iter().filter(|seed| seed.weight > 0.0).take(most);
         taken
             .map(move |seed| (seed.row, fade(seed.place.into())))

@@ -13,8 +13,9 @@ use bailiwick_core::policy::{
     RequestFacts, Service, Signal, SupportFloor, decide,
 };
 use bailiwick_core::ranking::{
-    Blend, Blends, CandidateScorer as _, CandidateSource, CategoryDistribution, Occasion,
-    RankingResult, RowFilter, RowId, ScoredItem, SlateObjectives, SourceScore,
+    AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
+    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoredItem,
+    SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::v1;
@@ -24,17 +25,21 @@ use super::evidence::Evidence;
 use super::fit::{FIT_KINDS, FitKind, FitSource};
 use super::history::{PastInteraction, UserHistory};
 use super::plan::RankingPlan;
+use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::{
-    HistoryDisclosure, RecommendationInput, explored_to_proto, items_to_proto, recommend_items,
+    HistoryDisclosure, RecommendationInput, ShownItems, explored_to_proto, items_to_proto,
+    recommend_items,
 };
-use crate::catalog::{CatalogView, ItemCatalog};
+use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
 use crate::learning::ItemNumbering;
 use crate::models::{ModelFile, ServedLists, ServedModel};
 use crate::users::EventKind;
 
+mod filters;
 mod next_item;
 mod rare_items;
+mod rows;
 
 const ITEMS: u32 = 400;
 
@@ -89,6 +94,12 @@ fn lists_of(users: &[Vec<u32>]) -> ServedLists {
     }
 }
 
+/// Returns the lists of users who went through the items 0 to 29, or 100 to 129.
+fn two_series() -> ServedLists {
+    let series = |first: u32| std::iter::repeat_n(Vec::from_iter(first..first + 30), 6);
+    lists_of(&Vec::from_iter(series(0).chain(series(100))))
+}
+
 /// Returns the lists of 1,200 users. A profile is ranked by taste alone, with the model's weights.
 fn lists() -> ServedLists {
     let take = |user: u32| (0..9).map(|at| (user * 37 + at * at * 11) % (ITEMS - 1)).collect();
@@ -123,7 +134,7 @@ fn serve_model(catalog: &ItemCatalog, item_support_min: u32) {
 }
 
 fn like(item: ItemId, at: i64) -> PastInteraction {
-    PastInteraction { item, kind: EventKind::Like, weight: 1.0, at: UnixMillis(at) }
+    PastInteraction::new(item, EventKind::Like, 1.0, UnixMillis(at))
 }
 
 fn liked(items: &[u32]) -> UserHistory {
@@ -144,12 +155,28 @@ fn answer(
     recommend_items(&RecommendationInput { exploration_share_max: Ratio::ZERO, ..request }, catalog)
 }
 
+fn from_json<T: serde::de::DeserializeOwned>(value: serde_json::Value) -> T {
+    serde_json::from_value(value).unwrap()
+}
+
+fn list_ids(catalog: &CatalogView<'_>, ranking: &RankingResult) -> Vec<String> {
+    let id = |item: &ScoredItem| catalog.metadata(item.row).unwrap().id.to_string();
+    ranking.items.iter().map(id).collect()
+}
+
 fn ranked(catalog: &CatalogView<'_>, history: &UserHistory) -> RankingResult {
     answer(catalog, history, v1::RecommendRequest::default())
 }
 
 fn evidence<'a>(catalog: &'a CatalogView<'a>) -> Evidence<'a> {
     Evidence::from_served(catalog, SupportFloor::default(), 20)
+}
+
+fn in_categories(catalog: &CatalogView<'_>, names: &[&str]) -> PassingRows {
+    let names = names.iter().map(|name| (*name).to_owned()).collect();
+    catalog.find_passing(AttributeFilter {
+        conditions: vec![AttributeCondition::from_any("category", names)],
+    })
 }
 
 fn seeds_of(catalog: &CatalogView<'_>, history: &UserHistory, now: i64) -> SeedItems {
@@ -212,7 +239,7 @@ fn an_item_without_vectors_is_in_the_lists() {
     for (disclosure, from) in
         [(HistoryDisclosure::Named, Some("0399")), (HistoryDisclosure::Hidden, None)]
     {
-        let shown = &items_to_proto(&ranking, &catalog, &history, disclosure)[0];
+        let shown = &items_to_proto(&ranking, &catalog, &history, disclosure, &BTreeSet::new())[0];
         assert_eq!((shown.item.as_str(), shown.why[0].from.as_deref()), ("0005", from));
     }
 }
@@ -242,19 +269,16 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     let of = |number: u32| v1::Item { category: vec![format!("c{}", number % 20)], ..item(number) };
     let item_catalog = serving_of(of);
     let catalog = item_catalog.view();
-    let asked = || ["c3", "c7", "none"].into_iter();
-    assert!(catalog.rows_in_categories(asked(), 39).is_none());
-    let rows = catalog.rows_in_categories(asked(), 40).unwrap();
-    assert_eq!(rows.len(), 40);
-    let among = Vec::from_iter(rows.iter().copied());
+    let rows = in_categories(&catalog, &["c3", "c7", "none"]);
+    assert_eq!(rows.count(), 40);
     let (seeds, evidence) = (seeds_of(&catalog, &liked(&[3, 80]), 0), evidence(&catalog));
-    let keep = |row: RowId| rows.contains(&row) && !row.is_multiple_of(3);
+    let keep = |row: RowId| rows.contains(row) && !row.is_multiple_of(3);
     let found = |among| {
         let source =
             FitSource::new(FitKind::from_name("profile").unwrap(), &evidence, &seeds, among, false);
         source.find_candidates(100, &RowFilter::new(&keep)).unwrap()
     };
-    let listed = found(Some(&among[..]));
+    let listed = found(Some(&rows));
     assert!(listed.len() > 10);
     assert_eq!(listed, found(None));
 }
@@ -290,8 +314,9 @@ fn a_taste_is_read_where_the_history_may_be() {
     let (decision, location, evidence) =
         (decided(agreeing()), "US".parse().unwrap(), evidence(&catalog));
     let request = request(&decision, &query, &location, &history, &[], 0);
+    let row = RequestedRow::resolve(&request, &catalog);
     let preferred = |signals: &[Signal]| {
-        RankingPlan::from_request(&request, &evidence, signals.iter().copied().collect())
+        RankingPlan::from_request(&request, &row, &evidence, signals.iter().copied().collect())
             .preferred_categories()
     };
     let only = |number| {
@@ -309,7 +334,7 @@ fn what_stands_in_gives_way_to_what_is_known() {
     let catalog = item_catalog.view();
     let evidence = evidence(&catalog);
     let weigh = |history: &UserHistory, source| {
-        let plan = RankingPlan::new(&evidence, vec![seeds_of(&catalog, history, 0)], None);
+        let plan = RankingPlan::new(&evidence, vec![seeds_of(&catalog, history, 0)]);
         let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };
         plan.build_scorer(&Blends::default()).contribution(0, &score)
     };
@@ -364,6 +389,8 @@ fn request<'a>(
         location,
         age_min: 16,
         history,
+        disclosure: HistoryDisclosure::Named,
+        shown: ShownItems::NONE,
         popular,
         objectives: SlateObjectives::default(),
         exploration_share_max: Ratio::new(0.3).unwrap(),
@@ -379,7 +406,7 @@ fn every_source_has_a_weight() {
     let context = v1::RequestContext {
         category: Some("drama".into()),
         item: Some(name(3).to_string()),
-        language: None,
+        ..Default::default()
     };
     let session = vec![name(4).to_string()];
     let asked = v1::RecommendRequest { context: Some(context), session, ..Default::default() };
@@ -387,7 +414,8 @@ fn every_source_has_a_weight() {
     let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
     let (request, evidence) =
         (request(&decision, &query, &location, &history, &[], 0), evidence(&catalog));
-    let plan = RankingPlan::from_request(&request, &evidence, decision.granted_signals);
+    let row = RequestedRow::resolve(&request, &catalog);
+    let plan = RankingPlan::from_request(&request, &row, &evidence, decision.granted_signals);
     let (sources, scorer) =
         (plan.build_sources(&request, &Blends::default()), plan.build_scorer(&Blends::default()));
     let names = Vec::from_iter(sources.iter().map(|s| s.name()).chain(["followed", "catalog"]));
@@ -428,7 +456,8 @@ fn what_chance_brings_passes_every_filter() {
         let ranking = recommend_items(&request, &catalog);
         assert_eq!((ranking.items.len(), ranking.explored_rows.len()), (10, 3));
         let logged = explored_to_proto(&ranking, &catalog);
-        let shown = items_to_proto(&ranking, &catalog, &history, HistoryDisclosure::Named);
+        let shown =
+            items_to_proto(&ranking, &catalog, &history, HistoryDisclosure::Named, &query.include);
         for known in &logged {
             assert_eq!(shown[known.place as usize - 1].item, known.item);
             brought.insert(known.item.clone());

@@ -1,29 +1,34 @@
-//! The items of the catalog: uploads, reads and deletions.
+//! The items of the catalog: uploads, changes, reads and deletions.
 
 use std::sync::Arc;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
+use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
-use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, HideItem, PutItems};
+use bailiwick_proto::store::{
+    CatalogCommand, CatalogOutcome, DeleteItem, HideItem, ItemRow, PatchItems, PutItems,
+};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::items_server::Items;
 use bailiwick_proto::validate::{self, ItemRecord};
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 use tonic::{Request, Response, Streaming};
 
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
-use crate::catalog::{self, ItemCatalog};
+use crate::catalog::{self, NO_SUCH_ITEM, read};
 use crate::cluster::{CommittedCommand, RaftGroup, RaftGroups};
 
-/// The most items of one command. It stays far below the size of a frame.
-const ITEMS_MAX: usize = 200;
+const LOST_LIMIT: &str =
+    "the item lost an age limit, a bar, an end or a sensitive mark that it had";
 
 /// Reads and changes the items of the catalog.
 pub struct CatalogService {
@@ -38,7 +43,7 @@ impl Items for CatalogService {
     async fn put(&self, request: Request<Streaming<v1::Item>>) -> RpcResult<v1::PutItemsResponse> {
         let (caller, stream) = self.context.accept(request)?;
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let items = collect_stream(stream, "items", ITEMS_MAX).await?;
+        let items = collect_stream(stream, "items", BATCH_ITEMS_MAX).await?;
         Ok(Response::new(self.put_items(items, &allowed_by).await?))
     }
 
@@ -46,12 +51,30 @@ impl Items for CatalogService {
     async fn get(&self, request: Request<v1::GetItemRequest>) -> RpcResult<v1::Item> {
         let (caller, request) = self.context.accept(request)?;
         caller.require_token()?;
-        if let Ok(item) = self.get_item(&request.item) {
-            return Ok(Response::new(item));
-        }
-        // The item may have been put a moment ago. Without a leader, this replica's state counts.
-        let _ = self.catalog_group()?.read_barrier(self.context.time_limits.read_timeout).await;
-        Ok(Response::new(self.get_item(&request.item)?))
+        let id = item_id(&request.item)?;
+        let item = self.read_latest(|reader| read::read_item(reader, &id)).await?;
+        Ok(Response::new(item.ok_or_else(no_such_item)?))
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListItemsRequest>,
+    ) -> RpcResult<v1::ListItemsResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        caller.require_scope(TokenScope::ItemsWrite)?;
+        Ok(Response::new(
+            self.read_latest(|reader| read::list_items(reader, request.after_item())).await?,
+        ))
+    }
+
+    async fn patch_many(
+        &self,
+        request: Request<Streaming<v1::PatchItemRequest>>,
+    ) -> RpcResult<v1::PutItemsResponse> {
+        let (caller, stream) = self.context.accept(request)?;
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+        let patches = collect_stream(stream, "items", BATCH_PATCHES_MAX).await?;
+        Ok(Response::new(self.patch_items(patches, &allowed_by).await?))
     }
 
     async fn resize_vectors(
@@ -74,10 +97,20 @@ impl Items for CatalogService {
     ) -> RpcResult<v1::PatchItemResponse> {
         let (caller, request) = self.context.accept(request)?;
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        let (item, is_available) = validate::validate_item_patch(&request)?;
-        self.catalog_group()?.require_log_version(LogVersion::THIRD)?;
-        let hide = HideItem { item: item.to_string(), hidden: !is_available };
-        let revision = self.change_item(Change::HideItem(hide), &allowed_by).await?;
+        let patch = validate::validate_patch(request.clone())?;
+        self.check_barred_places(&patch.values)?;
+        let group = self.catalog_group()?;
+        let change = match group.require_log_version(LogVersion::EIGHTH) {
+            Err(_) if patch.is_availability_only() => {
+                group.require_log_version(LogVersion::THIRD)?;
+                let (item, is_available) = validate::validate_item_patch(&request)?;
+                Change::HideItem(HideItem { item: item.to_string(), hidden: !is_available })
+            }
+            upgraded => upgraded.map(|()| {
+                Change::PatchItems(PatchItems { patches: vec![catalog::patch_to_command(patch)] })
+            })?,
+        };
+        let revision = self.change_one(change, &allowed_by, no_such_item).await?;
         Ok(Response::new(v1::PatchItemResponse { revision }))
     }
 
@@ -88,21 +121,22 @@ impl Items for CatalogService {
         let (caller, request) = self.context.accept(request)?;
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         let item = item_id(&request.item)?.to_string();
-        let revision =
-            self.change_item(Change::DeleteItem(DeleteItem { item }), &allowed_by).await?;
+        let revision = self
+            .change_one(Change::DeleteItem(DeleteItem { item }), &allowed_by, no_such_item)
+            .await?;
         Ok(Response::new(v1::DeleteItemResponse { revision }))
     }
 }
 
 impl CatalogService {
-    fn catalog_group(&self) -> Result<&RaftGroup, Failure> {
+    pub(super) fn catalog_group(&self) -> Result<&RaftGroup, Failure> {
         let group = self.groups.get(&GroupId::Catalog(0));
         group
             .map(|group| &**group)
             .ok_or_else(|| Failure::new(ErrorKind::Broken, "no catalog runs here"))
     }
 
-    async fn change_catalog(
+    pub(super) async fn change_catalog(
         &self,
         change: Change,
         allowed_by: &str,
@@ -141,46 +175,74 @@ impl CatalogService {
         items: Vec<v1::Item>,
         allowed_by: &str,
     ) -> Result<v1::PutItemsResponse, Failure> {
-        let mut answer = v1::PutItemsResponse::default();
-        let (mut lines, mut rows) = (Vec::new(), Vec::new());
-        for (line, item) in (1..).zip(items) {
-            match validate::validate_item(item).and_then(|item| self.check_barred_places(item)) {
-                Ok(record) => {
-                    lines.push(line);
-                    rows.push(catalog::record_to_row(record));
-                }
-                Err(failure) => answer.errors.push(line_error(line, failure.message)),
-            }
+        let mut upload = CheckedUpload::default();
+        let rows = upload.check_lines(items, |item| {
+            let record = validate::validate_item(item)?;
+            self.check_barred_places(&record)?;
+            Ok((record.list_warnings().collect(), catalog::record_to_row(record)))
+        });
+        if let Some(version) = rows.iter().map(log_version_needed).max() {
+            self.catalog_group()?.require_log_version(version)?;
         }
-        if rows.iter().any(|row| !row.sensitive.is_empty()) {
-            self.catalog_group()?.require_log_version(LogVersion::FOURTH)?;
+        self.store_upload(upload, Change::PutItems(PutItems { items: rows }), allowed_by).await
+    }
+
+    async fn patch_items(
+        &self,
+        patches: Vec<v1::PatchItemRequest>,
+        allowed_by: &str,
+    ) -> Result<v1::PutItemsResponse, Failure> {
+        self.catalog_group()?.require_log_version(LogVersion::EIGHTH)?;
+        let mut upload = CheckedUpload::default();
+        let patches = upload.check_lines(patches, |patch| {
+            let patch = validate::validate_patch(patch)?;
+            self.check_barred_places(&patch.values)?;
+            Ok((patch.values.list_warnings().collect(), catalog::patch_to_command(patch)))
+        });
+        self.store_upload(upload, Change::PatchItems(PatchItems { patches }), allowed_by).await
+    }
+
+    async fn store_upload(
+        &self,
+        upload: CheckedUpload,
+        change: Change,
+        allowed_by: &str,
+    ) -> Result<v1::PutItemsResponse, Failure> {
+        let CheckedUpload { mut answer, lines } = upload;
+        if lines.is_empty() {
+            return Ok(answer);
         }
-        if !rows.is_empty() {
-            let (committed, outcome) =
-                self.change_catalog(Change::PutItems(PutItems { items: rows }), allowed_by).await?;
-            answer.upserted = outcome.changed;
-            for refusal in outcome.refusals {
-                let at = usize::try_from(refusal.position).unwrap_or(usize::MAX);
-                let line = lines.get(at).copied().unwrap_or_default();
-                answer.errors.push(line_error(line, refusal.error));
-            }
-            answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
-        }
+        let (committed, outcome) = self.change_catalog(change, allowed_by).await?;
+        let at_line = |position: u32, error| v1::LineError {
+            line: lines.get(position as usize).copied().unwrap_or_default(),
+            error,
+        };
+        answer.upserted = outcome.changed;
+        answer
+            .errors
+            .extend(outcome.refusals.into_iter().map(|own| at_line(own.position, own.error)));
+        answer
+            .warnings
+            .extend(outcome.lost_limits.into_iter().map(|at| at_line(at, LOST_LIMIT.into())));
+        answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
         Ok(answer)
     }
 
-    fn get_item(&self, item: &str) -> Result<v1::Item, Failure> {
-        let item = item_id(item)?;
-        let found = ItemCatalog::read_item(self.catalog_group()?.reader(), &item)
-            .map_err(|error| Failure::new(error.kind(), error.to_string()))?;
-        found.ok_or_else(|| Failure::new(ErrorKind::NotFound, "there is no such item"))
+    /// Reads the rows as of now, so that a read sees every write before it. Without a leader, this replica's state counts.
+    pub(super) async fn read_latest<T>(
+        &self,
+        read: impl FnOnce(&StateReader) -> Result<T, StoreError>,
+    ) -> Result<T, Failure> {
+        let group = self.catalog_group()?;
+        let _ = group.read_barrier(self.context.time_limits.read_timeout).await;
+        read(group.reader()).map_err(|error| Failure::new(error.kind(), error.to_string()))
     }
 
     /// Refuses an item that is barred in an unknown place. The bar would have no effect.
-    fn check_barred_places(&self, item: ItemRecord) -> Result<ItemRecord, Failure> {
+    fn check_barred_places(&self, item: &ItemRecord) -> Result<(), Failure> {
         let has_pack = |place| !self.context.resolve_law(place, place).jurisdiction_unknown;
         match item.barred_in.iter().find(|place| !place.has_country_code() && !has_pack(place)) {
-            None => Ok(item),
+            None => Ok(()),
             Some(place) => {
                 let words =
                     format!("barred_in has `{place}`; write a code such as DE, EU or US-CA");
@@ -189,19 +251,73 @@ impl CatalogService {
         }
     }
 
-    /// Changes an item that exists, and returns the revision.
-    async fn change_item(&self, change: Change, allowed_by: &str) -> Result<String, Failure> {
-        let (committed, outcome) = self.change_catalog(change, allowed_by).await?;
-        if outcome.changed == 0 {
-            return Err(Failure::new(ErrorKind::NotFound, "there is no such item"));
+    /// Changes one item or row, and returns the revision. `missing` is the failure if it does not exist.
+    pub(super) async fn change_one(
+        &self,
+        change: Change,
+        allowed_by: &str,
+        missing: fn() -> Failure,
+    ) -> Result<String, Failure> {
+        let (committed, mut outcome) = self.change_catalog(change, allowed_by).await?;
+        match outcome.refusals.pop().filter(|refusal| refusal.error != NO_SUCH_ITEM) {
+            Some(refusal) => Err(Failure::new(ErrorKind::Invalid, refusal.error)),
+            None if outcome.changed == 0 => Err(missing()),
+            None => Ok(self
+                .revisions
+                .mint(&GroupId::Catalog(0), committed.log_index)
+                .unwrap_or_default()),
         }
-        let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
-        Ok(revision.unwrap_or_default())
     }
 }
 
-fn line_error(line: u32, error: String) -> v1::LineError {
-    v1::LineError { line, error }
+/// The answer to an upload so far, and the number of each line that passed the checks.
+#[derive(Default)]
+struct CheckedUpload {
+    answer: v1::PutItemsResponse,
+    lines: Vec<u32>,
+}
+
+impl CheckedUpload {
+    /// Returns the good lines as `check` converts them. It also returns the warnings of a line.
+    fn check_lines<L, R>(
+        &mut self,
+        lines: Vec<L>,
+        check: impl Fn(L) -> Result<(Vec<String>, R), Failure>,
+    ) -> Vec<R> {
+        let mut rows = Vec::with_capacity(lines.len());
+        for (line, checked) in (1..).zip(lines.into_iter().map(check)) {
+            match checked {
+                Ok((warnings, row)) => {
+                    self.answer
+                        .warnings
+                        .extend(warnings.into_iter().map(|error| v1::LineError { line, error }));
+                    self.lines.push(line);
+                    rows.push(row);
+                }
+                Err(failure) => {
+                    self.answer.errors.push(v1::LineError { line, error: failure.message })
+                }
+            }
+        }
+        rows
+    }
+}
+
+fn log_version_needed(row: &ItemRow) -> LogVersion {
+    match row.sensitive.is_empty() {
+        _ if !(row.skus.is_empty()
+            && row.typed_attributes.is_empty()
+            && row.description.is_empty()) =>
+        {
+            LogVersion::EIGHTH
+        }
+        false => LogVersion::FOURTH,
+        true => LogVersion::FIRST,
+    }
+}
+
+fn no_such_item() -> Failure {
+    Failure::new(ErrorKind::NotFound, NO_SUCH_ITEM)
 }
 
 fn item_id(text: &str) -> Result<ItemId, Failure> {

@@ -13,6 +13,7 @@ mod law;
 mod learning;
 mod log_decision;
 mod moving;
+mod named_rows;
 mod peer_calls;
 mod recommend;
 mod remote_domain;

@@ -9,6 +9,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
     ApplicableLaw, Decision, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
 };
+use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ExploredItem;
@@ -21,13 +22,14 @@ use tonic::{Request, Response};
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::context::{UserContext, build_history};
-use super::{RevisionTracker, ServiceContext, UserAccess};
+use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess};
 use crate::catalog::ItemCatalog;
 use crate::config::RankingConfig;
 use crate::control::ControlState;
 use crate::recommend::{
-    HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput, explored_to_proto,
-    items_to_proto, main_parameters, recommend_items, unmet_constraints_to_proto,
+    HistoryDisclosure, PageKey, PopularItems, PopularityCache, RecommendationInput, ShownItems,
+    check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
+    recommend_items, unmet_constraints_to_proto,
 };
 use crate::users::{UserRecord, release_popular_items};
 
@@ -63,6 +65,8 @@ pub struct RecommendService {
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) control: Arc<ControlState>,
     pub(crate) catalog: Arc<ItemCatalog>,
+    pub(crate) items: Arc<CatalogService>,
+    pub(crate) page_key: PageKey,
     /// The counts that this domain releases.
     pub(crate) popularity_cache: PopularityCache,
     /// The objectives besides relevance, and the settings of exploration.
@@ -94,6 +98,13 @@ impl RecommendService {
         let asked = self.is_exploration_enabled().then(|| request.clone());
         let query = validate::validate_recommend_request(request)?;
         self.revisions.wait_for(query.revision.as_deref()).await?;
+        let check = || check_against_catalog(&query, &self.catalog.view());
+        if check().is_err() {
+            // The row or the attribute may have been put a moment ago.
+            self.items.read_latest(|_| Ok(())).await?;
+            check()?;
+        }
+        let shown = self.page_key.open_token(query.page.as_deref(), caller.user_identity())?;
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let mut user = self.users.load_user_context(caller, query.receipt.as_deref(), &law).await?;
         let facts = RequestFacts {
@@ -106,10 +117,10 @@ impl RecommendService {
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
         let RankedResponse { response: mut answer, floors_unmet, explored } =
-            self.rank_items(caller, &query, &user, &decision, record.as_ref(), draws)?;
+            self.rank_items(caller, (&query, shown), &user, &decision, record.as_ref(), draws)?;
         self.users.log_explored(&log_id, explored)?;
-        let shown = decision_with_source(&decision, source, log_id.to_string());
-        answer.decision = Some(v1::Decision { floors_unmet, ..shown });
+        let told = decision_with_source(&decision, source, log_id.to_string());
+        answer.decision = Some(v1::Decision { floors_unmet, ..told });
         answer.receipt = user.receipt;
         answer.home_edge = self.home_edge_url(law.home.domain.as_ref());
         answer.served_by = Some(self.context.served_by());
@@ -159,7 +170,7 @@ impl RecommendService {
     fn rank_items(
         &self,
         caller: &VerifiedCaller,
-        query: &RecommendQuery,
+        (query, shown): (&RecommendQuery, ShownItems),
         user: &UserContext,
         decision: &Decision,
         record: Option<&Pinned<UserRecord>>,
@@ -169,6 +180,10 @@ impl RecommendService {
         let history = build_history(record, &user.blocked, decision.granted_signals);
         let popular = self.popular_items(decision);
         let catalog = self.catalog.view();
+        let disclosure = match decision.location_domain.as_ref() == Some(self.context.domain()) {
+            true => HistoryDisclosure::Named,
+            false => HistoryDisclosure::Hidden,
+        };
         let request = RecommendationInput {
             decision,
             query,
@@ -176,6 +191,8 @@ impl RecommendService {
             location: &caller.location,
             age_min: decision.trace.age,
             history: &history,
+            disclosure,
+            shown: &shown,
             popular: &popular,
             objectives: self.ranking.objectives,
             exploration_share_max: draws
@@ -186,12 +203,15 @@ impl RecommendService {
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
-        let naming = match decision.location_domain.as_ref() == Some(self.context.domain()) {
-            true => HistoryDisclosure::Named,
-            false => HistoryDisclosure::Hidden,
-        };
+        let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
+        let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
+        let next_page =
+            ranking.has_more.then(|| self.page_key.seal_token(&shown, caller.user_identity()));
         let answer = v1::RecommendResponse {
-            items: items_to_proto(&ranking, &catalog, &history, naming),
+            items: items_to_proto(&ranking, &catalog, &history, disclosure, &query.include),
+            row: query.row.clone(),
+            next_page: next_page.flatten(),
+            notices,
             main_parameters: main_parameters(&ranking),
             ..v1::RecommendResponse::default()
         };

@@ -25,7 +25,7 @@ use crate::learning::{FederatedLearning, KeyOffers, UserShardReader};
 use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
-use crate::recommend::PopularityCache;
+use crate::recommend::{PageKey, PopularityCache};
 use crate::revision::RevisionKeys;
 use crate::service::{
     CatalogService, ClusterService, DecisionFinder, ErasureService, EventService, ImportService,
@@ -92,6 +92,8 @@ impl NodeComponents {
                 revisions: revisions(),
                 control: Arc::clone(&self.control),
                 catalog: Arc::clone(&self.catalog),
+                items: Arc::clone(&items),
+                page_key: self.page_key.clone(),
                 popularity_cache: PopularityCache::default(),
                 ranking: config.ranking,
             }),
@@ -275,6 +277,7 @@ impl StartContext<'_> {
             catalog: derived.catalog,
             users: Arc::new(users),
             revisions: Arc::new(revisions),
+            page_key: PageKey::new(keys.cluster_key),
             event_buffer,
             learning,
             index_sync,

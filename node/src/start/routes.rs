@@ -22,6 +22,7 @@ use bailiwick_proto::v1::learning_server::LearningServer;
 use bailiwick_proto::v1::person_server::PersonServer;
 use bailiwick_proto::v1::probe_server::ProbeServer;
 use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
+use bailiwick_proto::v1::rows_server::RowsServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
 use tonic::Status;
@@ -84,6 +85,7 @@ impl NodeServices {
             .add_service(server!(ImportsServer, self.imports))
             .add_service(server!(PersonServer, self.users))
             .add_service(server!(ItemsServer, self.items))
+            .add_service(server!(RowsServer, self.items))
             .add_service(server!(ClusterServer, self.cluster))
             .add_service(server!(LawServer, self.law))
             .add_service(server!(LearningServer, self.training))

@@ -44,6 +44,8 @@ impl From<CommandOutcome> for UsersOutcome {
             accepted: outcome.accepted,
             duplicates: outcome.duplicates,
             past: outcome.erased,
+            undone: outcome.undone,
+            unmatched: outcome.unmatched,
             consent: outcome.consent.map(|state| state.to_row()),
             ..Self::default()
         }

@@ -11,6 +11,7 @@ use bailiwick_proto::store::{
     self, BlocksRow, ConsentRow, ErasedLearning, ErasureRow, FactsRow, InterestsRow, ProfileRow,
     SaltRow, SlicesRow, WrappedKey,
 };
+use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
@@ -74,6 +75,12 @@ pub struct ProfileEntry {
     pub at: UnixMillis,
     /// The kind of event it came from.
     pub kind: String,
+    /// The kinds of the item's other events.
+    pub other_kinds: EventKindSet,
+    /// The time of the last purchase, if there is one.
+    pub bought_at: Option<UnixMillis>,
+    /// Whether the user bought the item at two times.
+    pub is_bought_again: bool,
 }
 
 /// The profile used for recommendations, newest entries first.
@@ -435,6 +442,9 @@ impl TryFrom<store::Interaction> for ProfileEntry {
 
     fn try_from(entry: store::Interaction) -> Result<Self, IdError> {
         Ok(Self {
+            bought_at: super::rows::profile::last_purchase_ms(&entry).map(UnixMillis),
+            other_kinds: EventKindSet(entry.other_kinds),
+            is_bought_again: entry.is_bought_again,
             item: ItemId::new(entry.item)?,
             weight: entry.weight,
             at: UnixMillis(entry.at_ms),

@@ -52,6 +52,7 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         log_id: None,
         position: None,
         order: None,
+        undo: None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{ChoiceButton, ShopView, find_initial};
+use super::{ChoiceButton, ShopView, find_initial, navigation};
 
 pub(super) fn render_controls(view: &ShopView) -> Markup {
     html! {
@@ -21,6 +21,7 @@ pub(super) fn render_controls(view: &ShopView) -> Markup {
             (render_group("Where you are", "segments", &view.places))
             (render_group("Your answer to profiling", "segments", &view.consents))
             (render_group("Your settings", "switches", &view.switches))
+            (navigation::render_customer_form(view))
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The list, and the items that the person liked or blocked.
+//! The rows, and the items that the person liked or blocked.
 
 use maud::{Markup, html};
 
-use super::{ItemCard, ShopView, find_initial};
+use super::{CardRow, ItemCard, ShopView, find_initial, navigation, subject};
 use crate::icon::Icon;
 
 pub(super) fn render_list(view: &ShopView) -> Markup {
@@ -22,7 +22,7 @@ pub(super) fn render_list(view: &ShopView) -> Markup {
                     }
                 }
             }
-            @if !view.blocked.is_empty() {
+            @if !view.blocked.is_empty() && !view.is_customer {
                 .blocked {
                     span.label { "Blocked" }
                     @for card in &view.blocked {
@@ -30,34 +30,56 @@ pub(super) fn render_list(view: &ShopView) -> Markup {
                     }
                 }
             }
-            @if view.items.is_empty() {
-                p.empty.panel { "There is nothing to show. Add items with " code { "bailiwick import items FILE" } "." }
+            (navigation::render_links_and_prices(view))
+            (subject::render_subject(&view.subject))
+            @for (number, row) in view.rows.iter().enumerate() { (render_row(view, row, number)) }
+        }
+    }
+}
+
+fn render_row(view: &ShopView, row: &CardRow, number: usize) -> Markup {
+    let is_narrowed =
+        view.address_fields.iter().any(|(name, _)| ["min", "max", "row", "item"].contains(name));
+    html! {
+        .row {
+            @if !row.heading.is_empty() { h2 { (row.heading) } }
+            @for note in &row.notes { p.note { (note) "." } }
+            @if !row.cards.is_empty() {
+                ol.cards {
+                    @for (index, card) in row.cards.iter().enumerate() {
+                        (render_card(card, (!view.is_customer).then(|| format!("{number}-{index}"))))
+                    }
+                }
+            } @else if is_narrowed {
+                p.empty.panel { "No item belongs in this row." }
             } @else {
-                ol.cards { @for (index, card) in view.items.iter().enumerate() { (render_card(card, index)) } }
+                p.empty.panel { "There is nothing to show. Add items with " code { "bailiwick import items FILE" } "." }
             }
         }
     }
 }
 
-fn render_card(card: &ItemCard, index: usize) -> Markup {
+/// Without an id for its buttons, a card has none.
+fn render_card(card: &ItemCard, button_id: Option<String>) -> Markup {
     html! {
         li.card data-item=(card.item) {
-            (render_cover(card))
-            h3 dir="auto" { (card.title) }
+            a href=(card.address) { (render_cover(card)) h3 dir="auto" { (card.title) } }
             @if card.is_new { span.badge { "New" } }
-            p.label { (card.category) }
+            p.facts { span.label { (card.category) } @if let Some(price) = &card.price { span.price { (price) } } }
             p.reason { (card.reason) }
-            .actions {
-                @for (field, label, icon) in [("like", "Like", Icon::HEART), ("block", "Block", Icon::BLOCK)] {
-                    button.button id={ (field) "-" (index) } name=(field) value=(card.item)
-                        aria-label={ (label) " " (card.title) } { (icon) (label) }
+            @if let Some(id) = button_id {
+                .actions {
+                    @for (field, label, icon) in [("like", "Like", Icon::HEART), ("block", "Block", Icon::BLOCK)] {
+                        button.button id={ (field) "-" (id) } name=(field) value=(card.item)
+                            aria-label={ (label) " " (card.title) } { (icon) (label) }
+                    }
                 }
             }
         }
     }
 }
 
-fn render_cover(card: &ItemCard) -> Markup {
+pub(super) fn render_cover(card: &ItemCard) -> Markup {
     let tint = card.item.bytes().map(usize::from).sum::<usize>() % 7;
     html! {
         @if let Some(cover) = &card.cover {

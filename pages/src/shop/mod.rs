@@ -3,13 +3,21 @@
 mod controls;
 mod items;
 mod law;
+mod navigation;
+mod subject;
 mod view;
 
 use maud::html;
-pub use view::{ChoiceButton, ItemCard, LawStep, ShopView};
+pub use view::{
+    CardRow, ChoiceButton, ItemCard, LawStep, PageLink, PageSubject, ProductDetails, ShopView,
+};
 
 use crate::assets::SHOP_SCRIPT;
 use crate::layout::{PageFrame, SiteKind};
+
+/// The content security policy of the shop. It allows the pictures that a catalog names.
+pub const CONTENT_POLICY: &str = "default-src 'self'; img-src 'self' https: http:; object-src 'none'; base-uri 'none'; \
+                                  form-action 'self'; frame-ancestors 'none'";
 
 /// Renders the shop.
 #[must_use]
@@ -24,6 +32,9 @@ pub fn render_shop(view: &ShopView) -> String {
             (controls::render_controls(view))
             .window { (items::render_list(view)) (law::render_law(view)) }
         }
+        // Forms can't nest. The fields of these two stand inside the shop's form, and name them.
+        form #prices action="/" {}
+        form #customer action="/" {}
         p #notice role="status" { (view.notice) }
     };
     let frame = PageFrame {
@@ -50,6 +61,8 @@ mod tests {
         let card = ItemCard {
             item: text(),
             title: text(),
+            address: text(),
+            price: Some(text()),
             category: text(),
             cover: Some(text()),
             reason: text(),
@@ -59,7 +72,20 @@ mod tests {
             hidden_fields: vec![("shown", text())],
             notice: text(),
             command: text(),
-            items: vec![card.clone()],
+            address_fields: vec![("item", text()), ("min", text()), ("customer", text())],
+            has_prices: true,
+            subject: PageSubject::Product(Box::new(ProductDetails {
+                card: card.clone(),
+                description: text(),
+                facts: vec![(text(), text())],
+                link: Some(text()),
+                is_available: true,
+            })),
+            rows: vec![CardRow {
+                heading: "Similar",
+                notes: vec![text()],
+                cards: vec![card.clone()],
+            }],
             liked: vec![card.clone()],
             blocked: vec![card],
             footnotes: vec![text()],
@@ -70,7 +96,8 @@ mod tests {
 
     #[test]
     fn an_empty_list_says_how_to_fill_it() {
-        assert!(render_shop(&ShopView::default()).contains("bailiwick import items"));
+        let view = ShopView { rows: vec![CardRow::default()], ..ShopView::default() };
+        assert!(render_shop(&view).contains("bailiwick import items"));
     }
 
     #[test]

@@ -5,6 +5,16 @@
 pub struct ShopView {
     /// The URL of this page.
     pub address: String,
+    /// The fields of that URL, as names and values.
+    pub address_fields: Vec<(&'static str, String)>,
+    /// The thing that the page is about.
+    pub subject: PageSubject,
+    /// The links to other pages.
+    pub links: Vec<PageLink>,
+    /// True if the page offers a filter on the price.
+    pub has_prices: bool,
+    /// True if the visitor looks as an imported customer, and so can't like or block.
+    pub is_customer: bool,
     /// The hidden fields of the form, as names and values.
     pub hidden_fields: Vec<(&'static str, String)>,
     /// The people to choose from.
@@ -21,8 +31,8 @@ pub struct ShopView {
     pub summary: String,
     /// The effect of the last click. Empty on a first visit.
     pub notice: String,
-    /// The list.
-    pub items: Vec<ItemCard>,
+    /// The lists.
+    pub rows: Vec<CardRow>,
     /// The newest items that the person liked.
     pub liked: Vec<ItemCard>,
     /// The items that the person blocked.
@@ -35,6 +45,55 @@ pub struct ShopView {
     pub decision_json: String,
     /// Credits, and sentences that say what is made up.
     pub footnotes: Vec<String>,
+}
+
+/// The thing that stands above a page's rows.
+#[derive(Debug, Clone, Default)]
+pub enum PageSubject {
+    /// Nothing.
+    #[default]
+    Home,
+    /// A product. Its button sends its id in the field `cart`.
+    Product(Box<ProductDetails>),
+    /// The items in the cart. Their buttons send their ids in the field `undo`.
+    Cart(Vec<ItemCard>),
+}
+
+/// The head of a product page.
+#[derive(Debug, Clone, Default)]
+pub struct ProductDetails {
+    /// The product.
+    pub card: ItemCard,
+    /// Its description.
+    pub description: String,
+    /// Names and values, such as those of its sizes.
+    pub facts: Vec<(String, String)>,
+    /// The URL of its page in the real shop.
+    pub link: Option<String>,
+    /// False if it is sold out or hidden.
+    pub is_available: bool,
+}
+
+/// A link to a page of the shop.
+#[derive(Debug, Clone, Default)]
+pub struct PageLink {
+    /// The URL.
+    pub address: String,
+    /// The label.
+    pub label: String,
+    /// True if it leads to this page.
+    pub is_current: bool,
+}
+
+/// One list.
+#[derive(Debug, Clone, Default)]
+pub struct CardRow {
+    /// The heading. Empty for the list of the home page.
+    pub heading: &'static str,
+    /// The ways in which the list is not what was asked for.
+    pub notes: Vec<String>,
+    /// The items.
+    pub cards: Vec<ItemCard>,
 }
 
 /// A button that is on or off.
@@ -59,6 +118,10 @@ pub struct ItemCard {
     pub item: String,
     /// The title.
     pub title: String,
+    /// The URL of its product page.
+    pub address: String,
+    /// The price, as it is shown.
+    pub price: Option<String>,
     /// The categories, as one line.
     pub category: String,
     /// The URL of a picture. Without one, the card shows the title's first letter.

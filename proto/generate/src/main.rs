@@ -14,6 +14,9 @@ const INTERNAL: [&str; 5] = [
     "proto/bailiwick/store/v1/control.proto",
     "proto/bailiwick/store/v1/store.proto",
 ];
+/// The messages whose JSON form is in `proto/src/attribute_json.rs`.
+const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
+const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::env::set_current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))?;
@@ -33,18 +36,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .compile_fds(protox::compile(INTERNAL, ["proto"])?)?;
     // The JSON form uses the same names as the messages. Readers of answers skip fields that a newer release added.
     // `validate::read_json` refuses the unknown fields of requests, and the schemas of requests say so.
-    let mut builder = tonic_prost_build::configure()
-        .out_dir(out)
-        .type_attribute(
-            ".",
-            "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]",
-        )
-        .type_attribute(".", "#[serde(default)]")
-        .btree_map(".");
-    for message in public.file.iter().flat_map(|file| &file.message_type) {
+    let mut builder = tonic_prost_build::configure().out_dir(out).btree_map(".");
+    let messages = public.file.iter().flat_map(|file| &file.message_type);
+    for message in messages.filter(|message| !WRITTEN_BY_HAND.contains(&message.name())) {
         let path = format!(".bailiwick.v1.{}", message.name());
-        if is_only_in_requests(message.name()) {
+        builder = builder.type_attribute(&path, DERIVES).type_attribute(&path, "#[serde(default)]");
+        if message.name().contains("Request") {
             builder = builder.type_attribute(&path, "#[schemars(deny_unknown_fields)]");
+        }
+        if message.name() == "Item" {
+            builder = builder.type_attribute(&path, r#"#[serde(remote = "Self", rename = "Item")]"#);
         }
         for field in &message.field {
             // A map is a list of entries, which are declared inside its message.
@@ -54,8 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 (true, "LABEL_REPEATED") => "read_messages",
                 (true, _) => "read_message",
             };
-            let attribute =
-                format!(r#"#[serde(deserialize_with = "crate::json_field::{reader}")]"#);
+            let attribute = choose_serde_attribute(message.name(), field.name(), reader);
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
@@ -75,6 +75,18 @@ fn copy_changed_files(from: &Path, to: &Path) -> std::io::Result<()> {
     std::fs::remove_dir_all(from)
 }
 
-fn is_only_in_requests(message: &str) -> bool {
-    message.contains("Request") || message == "Filter"
+/// Returns the attribute by which serde reads and writes a field. `reader` is the usual one for its type.
+fn choose_serde_attribute(message: &str, field: &str, reader: &str) -> String {
+    let (reader, more) = match (message, field) {
+        ("Item", "attributes") => return "#[serde(skip)]".to_owned(),
+        ("Item", "typed_attributes") => (reader, r#", rename = "attributes""#),
+        ("Filter", "attributes") | (_, "sku_details") => ("read_message_map", ""),
+        ("AttributeCondition", "any" | "all" | "not") => ("read_texts_or_numbers", ""),
+        (_, "hide" | "candidates")
+        | ("PatchItemRequest", "category" | "barred_in" | "sensitive" | "skus") => {
+            ("read_present_list", r#", serialize_with = "crate::json_field::write_present_list""#)
+        }
+        _ => (reader, ""),
+    };
+    format!(r#"#[serde(deserialize_with = "crate::json_field::{reader}"{more})]"#)
 }

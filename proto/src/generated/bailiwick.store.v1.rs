@@ -737,7 +737,7 @@ pub struct CatalogCommand {
     pub format: u32,
     #[prost(int64, tag = "2")]
     pub at_ms: i64,
-    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7")]
+    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
     pub change: ::core::option::Option<catalog_command::Change>,
 }
 /// Nested message and enum types in `CatalogCommand`.
@@ -756,7 +756,58 @@ pub mod catalog_command {
         /// The new length of vectors. From log version 4 on.
         #[prost(uint32, tag = "7")]
         ResizeVectors(u32),
+        /// This change and the next two exist from log version 8 on.
+        #[prost(message, tag = "8")]
+        PatchItems(super::PatchItems),
+        #[prost(message, tag = "9")]
+        PutNamedRow(super::NamedRowRow),
+        #[prost(string, tag = "10")]
+        DeleteNamedRow(::prost::alloc::string::String),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PatchItems {
+    #[prost(message, repeated, tag = "1")]
+    pub patches: ::prost::alloc::vec::Vec<ItemPatch>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ItemPatch {
+    /// The id and the new values. All attributes are in `typed_attributes`.
+    #[prost(message, optional, tag = "1")]
+    pub values: ::core::option::Option<ItemRow>,
+    /// The fields that change, by their names in `bailiwick.v1.Item`. Attributes and the states of SKUs are merged.
+    #[prost(string, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub create: bool,
+}
+/// A row of recommendations that the operator has defined.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NamedRowRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub definition: ::core::option::Option<crate::v1::Row>,
+}
+/// The item that a SKU belongs to.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkuOwnerRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(string, tag = "2")]
+    pub item: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredSku {
+    #[prost(string, tag = "1")]
+    pub sku: ::prost::alloc::string::String,
+    #[prost(bool, optional, tag = "2")]
+    pub available: ::core::option::Option<bool>,
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        crate::v1::AttributeValue,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HideItem {
@@ -858,6 +909,16 @@ pub struct ItemRow {
     /// The time of the command that first stored the item. From log version 7 on.
     #[prost(int64, tag = "17")]
     pub added_ms: i64,
+    /// The attributes that are no texts. This field and the next two exist from log version 8 on.
+    #[prost(btree_map = "string, message", tag = "18")]
+    pub typed_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        crate::v1::AttributeValue,
+    >,
+    #[prost(string, tag = "19")]
+    pub description: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "20")]
+    pub skus: ::prost::alloc::vec::Vec<StoredSku>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsersCommand {
@@ -1113,6 +1174,11 @@ pub struct EventRow {
     /// The day on which this event added the user to the item's count of users. Absent if it did not.
     #[prost(uint32, optional, tag = "9")]
     pub counted_day: ::core::option::Option<u32>,
+    /// For an undo: the kind that it takes back, and the id of the one event, if it names one. From log version 8 on.
+    #[prost(string, tag = "10")]
+    pub of: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub event: ::prost::alloc::string::String,
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1168,6 +1234,16 @@ pub struct Interaction {
     /// The event's kind, for explanations.
     #[prost(string, tag = "4")]
     pub kind: ::prost::alloc::string::String,
+    /// The kinds of the item's other events in this list, one bit each. This field and the next two exist from log
+    /// version 8 on.
+    #[prost(uint32, tag = "5")]
+    pub other_kinds: u32,
+    /// The time of the last purchase, if a later event has moved `at_ms`.
+    #[prost(int64, optional, tag = "6")]
+    pub bought_ms: ::core::option::Option<i64>,
+    /// True if the user bought the item at two times.
+    #[prost(bool, tag = "7")]
+    pub is_bought_again: bool,
 }
 /// The tombstone of an erased user. Events and requests from before the erasure no longer count, however late they
 /// arrive.
@@ -1272,6 +1348,11 @@ pub struct UsersOutcome {
     /// The number of events from before an erasure. They are not stored.
     #[prost(uint32, tag = "6")]
     pub past: u32,
+    /// The accepted undos that took something back, and those that found nothing.
+    #[prost(uint32, tag = "7")]
+    pub undone: u32,
+    #[prost(uint32, tag = "8")]
+    pub unmatched: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {
@@ -1282,6 +1363,9 @@ pub struct CatalogOutcome {
     /// The items of the command that were refused. All others were stored.
     #[prost(message, repeated, tag = "3")]
     pub refusals: ::prost::alloc::vec::Vec<ItemRefusal>,
+    /// The positions of the items that replaced one with a stricter limit.
+    #[prost(uint32, repeated, tag = "4")]
+    pub lost_limits: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemRefusal {

@@ -2,9 +2,9 @@
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecommendRequest {
-    /// The number of items, 1 to 1000. The default is 20.
+    /// The number of items, 1 to 1000. The default is 20, or the number of `candidates`.
     #[prost(uint32, optional, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub limit: ::core::option::Option<u32>,
@@ -38,6 +38,33 @@ pub struct RecommendRequest {
     #[prost(uint32, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub local_hour: ::core::option::Option<u32>,
+    /// for_you, similar, together, related, cart, popular, trending, new, again, or the name of an operator's row. The
+    /// default is related with `context.item`, cart with `context.items`, and else for_you.
+    #[prost(string, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::core::option::Option<::prost::alloc::string::String>,
+    /// The attributes that each item of the answer brings along.
+    #[prost(string, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub include: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The kinds of the user's events that keep an item out. An empty list hides none; gRPC writes it as one empty text.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The only items that are ranked, at most 1000. gRPC writes an empty list as one empty text.
+    #[prost(string, repeated, tag = "13")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub candidates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The `next_page` of the last answer.
+    #[prost(string, optional, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub page: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -53,12 +80,19 @@ pub struct RequestContext {
     #[prost(string, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
+    /// The items in the cart, at most 50.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Words that the user searches for.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub query: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A filter for items. An item passes if it has at least one value of each list that is not empty.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[schemars(deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Filter {
     #[prost(string, repeated, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -69,6 +103,181 @@ pub struct Filter {
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub creator: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The conditions by the attribute's name. An item must meet all. `category`, `creator` and `language` name the fields.
+    #[prost(btree_map = "string, message", tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message_map")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeCondition,
+    >,
+}
+/// The condition on one attribute. An item without the attribute passes only `not`.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AttributeCondition {
+    /// The least number that passes.
+    #[prost(double, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub min: ::core::option::Option<f64>,
+    /// The greatest number that passes.
+    #[prost(double, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub max: ::core::option::Option<f64>,
+    /// Values of which the item needs one.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_texts_or_numbers")]
+    pub any: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Values of which the item needs each.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_texts_or_numbers")]
+    pub all: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Values of which the item may have none.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_texts_or_numbers")]
+    pub not: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The value of an attribute: one of these fields. JSON writes the value itself. With none of them, it is `null`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AttributeValue {
+    #[prost(string, optional, tag = "1")]
+    pub text: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(double, optional, tag = "2")]
+    pub number: ::core::option::Option<f64>,
+    #[prost(message, optional, tag = "3")]
+    pub list: ::core::option::Option<TextList>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextList {
+    #[prost(string, repeated, tag = "1")]
+    pub texts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A row that the operator defines.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Row {
+    /// Over HTTP, the path names the row.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    /// for_you, similar, together, related, cart, popular, trending, new or again.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    /// It holds beside the request's own filter.
+    #[prost(message, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub filter: ::core::option::Option<Filter>,
+    /// The `hide` of a request that has none.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub pins: ::prost::alloc::vec::Vec<Pin>,
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub boosts: ::prost::alloc::vec::Vec<Boost>,
+}
+/// An item with a fixed place.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pin {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item: ::prost::alloc::string::String,
+    /// The place, from 1. The default is the first one that no earlier pin has.
+    #[prost(uint32, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub position: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub when: ::core::option::Option<Schedule>,
+}
+/// A higher score for one item, or for the items that pass a filter.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Boost {
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub filter: ::core::option::Option<Filter>,
+    /// The gain in score, above 0 and at most 10. The default is 1, which is about the score of the best fit.
+    #[prost(double, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub weight: ::core::option::Option<f64>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub when: ::core::option::Option<Schedule>,
+}
+/// The times at which a pin or a boost holds.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Schedule {
+    /// RFC 3339, or a day. It holds from this time on.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339, or a day. It holds before this time.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub until: ::core::option::Option<::prost::alloc::string::String>,
+    /// It holds from this `local_hour` on, 0 to 23. It never holds for a request without an hour.
+    #[prost(uint32, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from_hour: ::core::option::Option<u32>,
+    /// It holds before this `local_hour`, 0 to 24. The hours may span midnight.
+    #[prost(uint32, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub until_hour: ::core::option::Option<u32>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRowRequest {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteRowRequest {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeRowResponse {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub revision: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRowsRequest {}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRowsResponse {
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub rows: ::prost::alloc::vec::Vec<Row>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -96,6 +305,30 @@ pub struct RecommendResponse {
     #[prost(double, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub took_ms: f64,
+    /// The row that was asked for.
+    #[prost(string, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::prost::alloc::string::String,
+    /// Present while more items follow. Send it as `page`, with the same request.
+    #[prost(string, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub next_page: ::core::option::Option<::prost::alloc::string::String>,
+    /// The ways in which the list is not what the request asked for.
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notice {
+    /// signal_missing, unknown_items, no_match, unknown_attribute or not_a_number.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub text: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -113,6 +346,13 @@ pub struct RankedItem {
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub why: ::prost::alloc::vec::Vec<Why>,
+    /// The attributes that `include` names, as far as the item has them.
+    #[prost(btree_map = "string, message", tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
 }
 /// A signal that led to a recommended item.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -269,7 +509,7 @@ pub struct Event {
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
-    /// impression, view, cart, like, dislike, rate, purchase, play, follow, block or unblock.
+    /// impression, view, cart, like, dislike, rate, purchase, play, follow, block, unblock or undo.
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -291,6 +531,14 @@ pub struct Event {
     #[prost(string, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
+    /// For an undo: the kind of the user's earlier events about the item that it takes back.
+    #[prost(string, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub of: ::core::option::Option<::prost::alloc::string::String>,
+    /// For an undo: the id of the one event to take back. The default is all of them.
+    #[prost(string, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub event: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -317,6 +565,10 @@ pub struct RecordEventsResponse {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub errors: ::prost::alloc::vec::Vec<EventError>,
+    /// The number of undos that found something to take back.
+    #[prost(uint32, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub undone: u32,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -372,6 +624,14 @@ pub struct ImportedEvent {
     #[prost(string, optional, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
+    /// For an undo: the kind of the user's earlier events about the item that it takes back.
+    #[prost(string, optional, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub of: ::core::option::Option<::prost::alloc::string::String>,
+    /// For an undo: the id of the one event to take back. The default is all of them.
+    #[prost(string, optional, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub event: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -392,6 +652,14 @@ pub struct ImportEventsResponse {
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub left_out: ::prost::alloc::vec::Vec<LeftOutRows>,
+    /// The undos that found something to take back.
+    #[prost(uint32, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub undone: u32,
+    /// The undos that found nothing, of users whose events are only counted. A count can't be taken back.
+    #[prost(uint32, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub not_undone: u32,
 }
 /// The rows that were left out for one reason.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -856,6 +1124,7 @@ pub struct SliceErasure {
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
+#[serde(remote = "Self", rename = "Item")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Item {
     #[prost(string, tag = "1")]
@@ -899,8 +1168,9 @@ pub struct Item {
     #[prost(float, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub vector: ::prost::alloc::vec::Vec<f32>,
+    /// The attributes that are texts. JSON has them in one object with `typed_attributes`.
     #[prost(btree_map = "string, string", tag = "13")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    #[serde(skip)]
     pub attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
@@ -914,6 +1184,71 @@ pub struct Item {
     #[prost(string, repeated, tag = "15")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub sensitive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The attributes by name. Each is a text, a number or a list of texts.
+    #[prost(btree_map = "string, message", tag = "16")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_nullable",
+        rename = "attributes"
+    )]
+    pub typed_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// A text that is read for similarity and by `context.query`.
+    #[prost(string, optional, tag = "17")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub description: ::core::option::Option<::prost::alloc::string::String>,
+    /// Other ids of the item, such as those of its sizes.
+    #[prost(string, repeated, tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub skus: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The SKUs that are sold out, or have attributes of their own.
+    #[prost(btree_map = "string, message", tag = "19")]
+    #[serde(deserialize_with = "crate::json_field::read_message_map")]
+    pub sku_details: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        SkuDetails,
+    >,
+}
+/// The state of one SKU.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SkuDetails {
+    /// The default is true.
+    #[prost(bool, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub available: ::core::option::Option<bool>,
+    /// They count in place of the item's own while the SKU is available.
+    #[prost(btree_map = "string, message", tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListItemsRequest {
+    /// The `next` of the last answer.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub after_item: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListItemsResponse {
+    /// Items in the order of their ids, without their vectors.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub items: ::prost::alloc::vec::Vec<Item>,
+    /// Present if more items may follow.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub next: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -928,6 +1263,10 @@ pub struct PutItemsResponse {
     #[prost(string, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
+    /// The lines that were stored, but may not do what was meant.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub warnings: ::prost::alloc::vec::Vec<LineError>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -950,19 +1289,95 @@ pub struct GetItemRequest {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
 }
-/// Hides an item or shows it again. Its other fields stay as they are.
+/// Changes an item. An absent field stays, and an empty text or list clears it. gRPC writes an empty list as one empty
+/// text. A SKU takes only `available` and `attributes`.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[schemars(deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PatchItemRequest {
-    /// Over HTTP, the path names the item.
+    /// Over HTTP, the path of a single change names the item.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
     #[prost(bool, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub available: ::core::option::Option<bool>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub title: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "4")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub category: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub language: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub creator: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub origin: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub published_at: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub min_age: ::core::option::Option<u32>,
+    #[prost(string, repeated, tag = "11")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub barred_in: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Zeros clear it.
+    #[prost(float, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub vector: ::prost::alloc::vec::Vec<f32>,
+    /// Attributes that are not named stay. `null` removes one.
+    #[prost(btree_map = "string, message", tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// 0 clears it.
+    #[prost(uint32, optional, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub editorial_rank: ::core::option::Option<u32>,
+    #[prost(string, repeated, tag = "15")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub sensitive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub description: ::core::option::Option<::prost::alloc::string::String>,
+    /// The new list. The SKUs that remain keep their state.
+    #[prost(string, repeated, tag = "17")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub skus: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Changes of single SKUs. Those that the item lacks are added.
+    #[prost(btree_map = "string, message", tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_message_map")]
+    pub sku_details: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        SkuDetails,
+    >,
+    /// True if an unknown item is added. For a SKU, the fields that it can't have are then skipped.
+    #[prost(bool, tag = "19")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub create: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -3685,6 +4100,53 @@ pub mod items_client {
             req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Items", "Patch"));
             self.inner.unary(req, path, codec).await
         }
+        /// PATCH /v1/items, one message per item
+        pub async fn patch_many(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PatchItemRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PutItemsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Items/PatchMany",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Items", "PatchMany"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// GET /v1/items. Needs the scope `items:write`
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListItemsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListItemsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Items/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Items", "List"));
+            self.inner.unary(req, path, codec).await
+        }
         /// DELETE /v1/items/{item}
         pub async fn delete(
             &mut self,
@@ -3768,6 +4230,22 @@ pub mod items_server {
             request: tonic::Request<super::PatchItemRequest>,
         ) -> std::result::Result<
             tonic::Response<super::PatchItemResponse>,
+            tonic::Status,
+        >;
+        /// PATCH /v1/items, one message per item
+        async fn patch_many(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PatchItemRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<super::PutItemsResponse>,
+            tonic::Status,
+        >;
+        /// GET /v1/items. Needs the scope `items:write`
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListItemsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListItemsResponse>,
             tonic::Status,
         >;
         /// DELETE /v1/items/{item}
@@ -3993,6 +4471,96 @@ pub mod items_server {
                     };
                     Box::pin(fut)
                 }
+                "/bailiwick.v1.Items/PatchMany" => {
+                    #[allow(non_camel_case_types)]
+                    struct PatchManySvc<T: Items>(pub Arc<T>);
+                    impl<
+                        T: Items,
+                    > tonic::server::ClientStreamingService<super::PatchItemRequest>
+                    for PatchManySvc<T> {
+                        type Response = super::PutItemsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PatchItemRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Items>::patch_many(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PatchManySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Items/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Items>(pub Arc<T>);
+                    impl<T: Items> tonic::server::UnaryService<super::ListItemsRequest>
+                    for ListSvc<T> {
+                        type Response = super::ListItemsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListItemsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Items>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/bailiwick.v1.Items/Delete" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteSvc<T: Items>(pub Arc<T>);
@@ -4118,6 +4686,516 @@ pub mod items_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "bailiwick.v1.Items";
     impl<T> tonic::server::NamedService for ItemsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod rows_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The rows that the operator defines. Needs the scope `items:write`.
+    #[derive(Debug, Clone)]
+    pub struct RowsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RowsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RowsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RowsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RowsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// `PUT /v1/rows/{name}`
+        pub async fn put(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Row>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeRowResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Rows/Put");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Rows", "Put"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// `GET /v1/rows/{name}`
+        pub async fn get(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRowRequest>,
+        ) -> std::result::Result<tonic::Response<super::Row>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Rows/Get");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Rows", "Get"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// GET /v1/rows
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRowsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Rows/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Rows", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// `DELETE /v1/rows/{name}`
+        pub async fn delete(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteRowRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeRowResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Rows/Delete");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Rows", "Delete"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod rows_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RowsServer.
+    #[async_trait]
+    pub trait Rows: std::marker::Send + std::marker::Sync + 'static {
+        /// `PUT /v1/rows/{name}`
+        async fn put(
+            &self,
+            request: tonic::Request<super::Row>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeRowResponse>,
+            tonic::Status,
+        >;
+        /// `GET /v1/rows/{name}`
+        async fn get(
+            &self,
+            request: tonic::Request<super::GetRowRequest>,
+        ) -> std::result::Result<tonic::Response<super::Row>, tonic::Status>;
+        /// GET /v1/rows
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRowsResponse>,
+            tonic::Status,
+        >;
+        /// `DELETE /v1/rows/{name}`
+        async fn delete(
+            &self,
+            request: tonic::Request<super::DeleteRowRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeRowResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The rows that the operator defines. Needs the scope `items:write`.
+    #[derive(Debug)]
+    pub struct RowsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RowsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RowsServer<T>
+    where
+        T: Rows,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Rows/Put" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutSvc<T: Rows>(pub Arc<T>);
+                    impl<T: Rows> tonic::server::UnaryService<super::Row> for PutSvc<T> {
+                        type Response = super::ChangeRowResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Row>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Rows>::put(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Rows/Get" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSvc<T: Rows>(pub Arc<T>);
+                    impl<T: Rows> tonic::server::UnaryService<super::GetRowRequest>
+                    for GetSvc<T> {
+                        type Response = super::Row;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRowRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Rows>::get(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Rows/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Rows>(pub Arc<T>);
+                    impl<T: Rows> tonic::server::UnaryService<super::ListRowsRequest>
+                    for ListSvc<T> {
+                        type Response = super::ListRowsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRowsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Rows>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Rows/Delete" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteSvc<T: Rows>(pub Arc<T>);
+                    impl<T: Rows> tonic::server::UnaryService<super::DeleteRowRequest>
+                    for DeleteSvc<T> {
+                        type Response = super::ChangeRowResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteRowRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Rows>::delete(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RowsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Rows";
+    impl<T> tonic::server::NamedService for RowsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -199,7 +199,17 @@ routes! {
         "Items/Get"(GetItemRequest) -> Item,
         RouteRules { access: AccessRule::Token, ..CATALOG };
 
-    /// Hiding one item, or showing it again.
+    /// Listing the catalog.
+    ListItems, "list_items", GET "/v1/items",
+        "Items/List"(ListItemsRequest) -> ListItemsResponse,
+        RouteRules { query: &["after_item"], timeout_seconds_min: 10, ..CATALOG };
+
+    /// Changing some fields of many items.
+    PatchItems, "patch_items", PATCH "/v1/items",
+        "Items/PatchMany"(PatchItemRequest: stream) -> PutItemsResponse,
+        RouteRules { timeout_seconds_min: 30, ..CATALOG };
+
+    /// Changing some fields of one item.
     PatchItem, "patch_item", PATCH "/v1/items/{item}",
         "Items/Patch"(PatchItemRequest) -> PatchItemResponse,
         CATALOG;
@@ -207,6 +217,26 @@ routes! {
     /// Deleting one item.
     DeleteItem, "delete_item", DELETE "/v1/items/{item}",
         "Items/Delete"(DeleteItemRequest) -> DeleteItemResponse,
+        CATALOG;
+
+    /// Defining a row.
+    PutRow, "put_row", PUT "/v1/rows/{name}",
+        "Rows/Put"(Row) -> ChangeRowResponse,
+        CATALOG;
+
+    /// Reading the definition of a row.
+    GetRow, "get_row", GET "/v1/rows/{name}",
+        "Rows/Get"(GetRowRequest) -> Row,
+        CATALOG;
+
+    /// Listing the defined rows.
+    ListRows, "list_rows", GET "/v1/rows",
+        "Rows/List"(ListRowsRequest) -> ListRowsResponse,
+        CATALOG;
+
+    /// Deleting the definition of a row.
+    DeleteRow, "delete_row", DELETE "/v1/rows/{name}",
+        "Rows/Delete"(DeleteRowRequest) -> ChangeRowResponse,
         CATALOG;
 
     /// Listing the packs.

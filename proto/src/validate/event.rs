@@ -48,6 +48,17 @@ pub struct CheckedEvent {
     pub position: Option<u32>,
     /// The order that a purchase belongs to.
     pub order: Option<EventId>,
+    /// The events that an undo takes back.
+    pub undo: Option<UndoTarget>,
+}
+
+/// The events about an item that an undo takes back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UndoTarget {
+    /// Their kind.
+    pub kind: EventKind,
+    /// The id of the one event. Without it, all events up to the time of the undo are meant.
+    pub event: Option<EventId>,
 }
 
 /// One checked row of an import.
@@ -99,8 +110,20 @@ pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<Eve
 /// # Errors
 /// A [`Failure`] that names the invalid field.
 pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow> {
-    let v1::ImportedEvent { person, home, age_band, consent, id, item, kind, value, at, order } =
-        row;
+    let v1::ImportedEvent {
+        person,
+        home,
+        age_band,
+        consent,
+        id,
+        item,
+        kind,
+        value,
+        at,
+        order,
+        of,
+        event,
+    } = row;
     Ok(ImportRow {
         person: parse_id("person", &person)?,
         home: validate_optional(home, |text| parse_id("home", &text))?,
@@ -110,7 +133,7 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
             .unwrap_or(Consent::None),
         event: validate_event(
             "",
-            v1::Event { id, item, kind, value, at, order, ..v1::Event::default() },
+            v1::Event { id, item, kind, value, at, order, of, event, ..v1::Event::default() },
         )?,
     })
 }
@@ -129,10 +152,31 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
             validate_text(&field("log_id"), text, limits::LOG_ID_BYTES_MAX)
         })?,
         position: found.position,
+        undo: validate_undo(prefix, kind, found.of, found.event)?,
         order: validate_optional(found.order.filter(|order| !order.is_empty()), |text| {
             parse_id(&field("order"), &text)
         })?,
     })
+}
+
+fn validate_undo(
+    prefix: &str,
+    kind: EventKind,
+    of: Option<String>,
+    event: Option<String>,
+) -> ValidationResult<Option<UndoTarget>> {
+    let path = format!("{prefix}of");
+    let of = validate_optional(of, |text| parse_enum(&path, &text))?;
+    let event = validate_optional(event, |id| parse_id(&format!("{prefix}event"), &id))?;
+    let words = match (kind, of) {
+        (EventKind::Undo, None | Some(EventKind::Undo)) => {
+            "must name the kind to take back, such as purchase"
+        }
+        (EventKind::Undo, Some(kind)) => return Ok(Some(UndoTarget { kind, event })),
+        (_, None) if event.is_none() => return Ok(None),
+        _ => "and `event` belong only to the kind undo",
+    };
+    Err(Failure::invalid_field(&path, format!("{path} {words}")))
 }
 
 fn validate_value(

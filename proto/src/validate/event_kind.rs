@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use bailiwick_core::policy::{ParseEnumError, Signal};
 
-/// The kind of an event: an action of a user on an item.
+/// The kind of an event: an action of a user on an item. Profiles store its number, so a new one goes to the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventKind {
     /// The item was shown.
@@ -29,11 +29,13 @@ pub enum EventKind {
     Cart,
     /// The user takes back a block or a dislike.
     Unblock,
+    /// The user takes back earlier events of another kind.
+    Undo,
 }
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Impression,
         Self::View,
         Self::Like,
@@ -45,6 +47,7 @@ impl EventKind {
         Self::Block,
         Self::Cart,
         Self::Unblock,
+        Self::Undo,
     ];
 
     /// Returns the word on the wire.
@@ -62,6 +65,7 @@ impl EventKind {
             Self::Block => "block",
             Self::Cart => "cart",
             Self::Unblock => "unblock",
+            Self::Undo => "undo",
         }
     }
 
@@ -72,17 +76,17 @@ impl EventKind {
             Self::Impression | Self::View | Self::Cart | Self::Play | Self::Purchase => {
                 Signal::Behavior
             }
-            Self::Like | Self::Dislike | Self::Rate | Self::Block | Self::Unblock => {
+            Self::Like | Self::Dislike | Self::Rate | Self::Block | Self::Unblock | Self::Undo => {
                 Signal::Explicit
             }
             Self::Follow => Signal::Follows,
         }
     }
 
-    /// Returns true if the user says what not to show. That holds whatever the law says about profiles.
+    /// Returns true if the user says what not to show or keep. That holds whatever the law says about profiles.
     #[must_use]
     pub fn is_instruction(self) -> bool {
-        matches!(self, Self::Block | Self::Dislike | Self::Unblock)
+        matches!(self, Self::Block | Self::Dislike | Self::Unblock | Self::Undo)
     }
 }
 
@@ -95,5 +99,38 @@ impl FromStr for EventKind {
             value: super::text::shorten_for_message(text),
             allowed: Self::ALL.map(Self::as_str).join(", "),
         })
+    }
+}
+
+/// A set of kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct EventKindSet(
+    /// One bit for each kind, by its number.
+    pub u32,
+);
+
+impl EventKindSet {
+    /// Returns the set with one more kind.
+    #[must_use]
+    pub fn with(self, kind: EventKind) -> Self {
+        Self(self.0 | 1 << kind as u32)
+    }
+
+    /// Returns whether the set has a kind.
+    #[must_use]
+    pub fn contains(self, kind: EventKind) -> bool {
+        self.with(kind) == self
+    }
+
+    /// Returns whether both sets have a kind in common.
+    #[must_use]
+    pub fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+}
+
+impl FromIterator<EventKind> for EventKindSet {
+    fn from_iter<I: IntoIterator<Item = EventKind>>(kinds: I) -> Self {
+        kinds.into_iter().fold(Self::default(), Self::with)
     }
 }

@@ -1,18 +1,25 @@
 //! Checks of catalog items.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
+use bailiwick_core::ranking::AttributeRef;
 
-use super::text::{normalize_text, validate_label, validate_optional_text, validate_text};
+use super::text::{
+    normalize_text, validate_label, validate_optional_text, validate_prose, validate_text,
+};
 use super::time::parse_time;
-use super::{ValidationResult, check_len, parse_id, validate_labels, validate_optional};
+use super::{
+    ValidationResult, check_len, parse_id, parse_item_ids, validate_labels, validate_optional,
+};
 use crate::failure::Failure;
 use crate::v1;
 
 /// The highest minimum age, in years. A higher value is a mistake.
 const MIN_AGE_MAX: u32 = 21;
+
+type AttributeMap = BTreeMap<String, v1::AttributeValue>;
 
 /// A checked item.
 #[derive(Debug, Clone, PartialEq)]
@@ -41,8 +48,14 @@ pub struct ItemRecord {
     pub available: bool,
     /// The vector, with at most [`limits::VECTOR_DIMENSIONS_MAX`] finite components. It is empty if none was given.
     pub vector: Vec<f32>,
-    /// Further attributes, as keys and values.
+    /// The attributes that are texts.
     pub attributes: BTreeMap<String, String>,
+    /// The other attributes. One without a value counts only in a change.
+    pub typed_attributes: AttributeMap,
+    /// The description, which may be empty.
+    pub description: String,
+    /// The SKUs, each once and with its state.
+    pub skus: Vec<(ItemId, v1::SkuDetails)>,
     /// The item's position in the editorial list, from 1.
     pub editorial_rank: Option<u32>,
     /// The sensitive attributes that an interest in the item reveals.
@@ -54,8 +67,19 @@ pub struct ItemRecord {
 /// # Errors
 /// A [`Failure`] that names the invalid field.
 pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
+    let item = parse_id("item", &found.item)?;
+    let texts = found.attributes.into_iter().map(|(name, text)| (name, text.into()));
+    let mut typed_attributes =
+        validate_attributes("attributes", texts.chain(found.typed_attributes).collect())?;
+    let texts = typed_attributes.extract_if(.., |_, value| value.text.is_some());
     Ok(ItemRecord {
-        item: parse_id("item", &found.item)?,
+        skus: validate_skus(&item, &found.skus, found.sku_details)?,
+        item,
+        description: validate_prose(
+            "description",
+            found.description.unwrap_or_default(),
+            limits::DESCRIPTION_BYTES_MAX,
+        )?,
         title: validate_optional_text("title", found.title, limits::TITLE_BYTES_MAX)?,
         category: validate_categories(found.category)?,
         language: validate_optional(found.language, |text| validate_label("language", text))?,
@@ -69,7 +93,8 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
         barred_in: parse_barred_jurisdictions(&found.barred_in)?,
         available: found.available.unwrap_or(true),
         vector: validate_vector(found.vector)?,
-        attributes: validate_attributes(found.attributes)?,
+        attributes: texts.filter_map(|(name, value)| Some((name, value.text?))).collect(),
+        typed_attributes,
         editorial_rank: found.editorial_rank.map(validate_editorial_rank).transpose()?,
         sensitive: Vec::from_iter(validate_labels(
             "sensitive",
@@ -122,14 +147,74 @@ fn validate_vector(components: Vec<f32>) -> ValidationResult<Vec<f32>> {
     Ok(if components.iter().all(|c| *c == 0.0) { Vec::new() } else { components })
 }
 
-fn validate_attributes(
-    found: BTreeMap<String, String>,
-) -> ValidationResult<BTreeMap<String, String>> {
-    check_len("attributes", found.len(), limits::ATTRIBUTES_MAX)?;
-    let one = |(key, value): (String, String)| {
-        let key = validate_label("attributes", key)?;
-        let path = format!("attributes.{key}");
-        Ok((key, validate_optional_text(&path, value, limits::ATTRIBUTE_BYTES_MAX)?))
+fn validate_attributes(path: &str, found: AttributeMap) -> ValidationResult<AttributeMap> {
+    check_len(path, found.len(), limits::ATTRIBUTES_MAX)?;
+    let one = |(name, value): (String, v1::AttributeValue)| {
+        let name = validate_label(path, name)?;
+        value.borrowed().map(|value| check_value(&format!("{path}.{name}"), value)).transpose()?;
+        Ok((name, value.borrowed().map(Into::into).unwrap_or_default()))
     };
     found.into_iter().map(one).collect()
+}
+
+fn check_value(path: &str, value: AttributeRef<'_>) -> ValidationResult<()> {
+    let check_text = |text: &String| {
+        validate_optional_text(path, text.clone(), limits::ATTRIBUTE_BYTES_MAX).map(drop)
+    };
+    match value {
+        AttributeRef::Text(text) => check_text(text),
+        AttributeRef::Texts(texts) => {
+            check_len(path, texts.len(), limits::ATTRIBUTE_TEXTS_MAX)?;
+            texts.iter().try_for_each(check_text)
+        }
+        AttributeRef::Number(number) if number.is_finite() => Ok(()),
+        AttributeRef::Number(number) => Err(Failure::invalid_field(
+            path,
+            format!("{path} is {number}, it must be a finite number"),
+        )),
+    }
+}
+
+/// Joins both fields that name SKUs. A shop may give a product with one variant the same id twice.
+fn validate_skus(
+    item: &ItemId,
+    listed: &[String],
+    mut details: BTreeMap<String, v1::SkuDetails>,
+) -> ValidationResult<Vec<(ItemId, v1::SkuDetails)>> {
+    let mut ids = parse_item_ids("skus", listed, limits::SKUS_MAX)?;
+    ids.extend(
+        details.keys().map(|id| parse_id("sku_details", id)).collect::<Result<Vec<_>, _>>()?,
+    );
+    let mut seen = BTreeSet::new();
+    ids.retain(|id| seen.insert(id.clone()));
+    check_len("skus", ids.len(), limits::SKUS_MAX)?;
+    if ids == [item.clone()] && details.is_empty() {
+        return Ok(Vec::new());
+    }
+    let one = |id: ItemId| {
+        let v1::SkuDetails { available, attributes } =
+            details.remove(id.as_str()).unwrap_or_default();
+        let attributes = validate_attributes(&format!("sku_details.{id}.attributes"), attributes)?;
+        Ok((id, v1::SkuDetails { available, attributes }))
+    };
+    ids.into_iter().map(one).collect()
+}
+
+impl ItemRecord {
+    /// Returns a sentence on each value that is stored, but may not do what was meant.
+    pub fn list_warnings(&self) -> impl Iterator<Item = String> {
+        let price = self.attributes.get("price").map(AttributeRef::Text);
+        let price = price.filter(|price| price.to_number().is_none()).map(|_| {
+            "attributes.price is no number, so no range finds the item; write it like 1299.00"
+                .into()
+        });
+        let has_script = |text: &str| text.trim_start().to_lowercase().starts_with("javascript:");
+        let scripts = self.attributes.iter().filter(move |(_, text)| has_script(text));
+        let scripts = scripts.map(|(name, _)| {
+            format!(
+                "attributes.{name} begins with `javascript:`; a page must not use it as an address"
+            )
+        });
+        price.into_iter().chain(scripts)
+    }
 }

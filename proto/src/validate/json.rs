@@ -30,7 +30,7 @@ pub fn read_json<T: DeserializeOwned + Serialize>(text: &[u8]) -> ValidationResu
     let reader = serde_ignored::Deserializer::new(&mut json, &mut keep_first);
     let found = serde_path_to_error::deserialize(reader).map_err(|error| {
         let path = error.path().to_string();
-        let mut failure = Failure::new(ErrorKind::Invalid, error.inner().to_string());
+        let mut failure = Failure::new(ErrorKind::Invalid, name_json_types(error.inner()));
         // `.` stands for the whole message, and `?` for a place without a name.
         failure.field = (path != "." && !path.ends_with('?')).then_some(path);
         failure
@@ -41,6 +41,19 @@ pub fn read_json<T: DeserializeOwned + Serialize>(text: &[u8]) -> ValidationResu
         None => Ok(found),
         Some(path) => Err(path.refuse_in(&found)),
     }
+}
+
+/// Returns the text of an error, with JSON's names for the types that Rust names otherwise.
+fn name_json_types(error: &serde_json::Error) -> String {
+    let names = [
+        ("f64", "a number like 12.5"),
+        ("f32", "a number like 12.5"),
+        ("u32", "a whole number from 0"),
+        ("a sequence", "a list"),
+    ];
+    names.iter().fold(error.to_string(), |text, (own, json)| {
+        text.replace(&format!("expected {own}"), &format!("expected {json}"))
+    })
 }
 
 /// The place of a field in a message.

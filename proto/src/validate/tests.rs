@@ -40,6 +40,11 @@ fn a_request_for_a_list_is_refused_by_field() {
     ask(r#"{"limit": 3"#, ("-", "EOF"));
     ask(r#"{"limit": 3} x"#, ("-", "trailing"));
     ask(r#"{"context": ["Drama"]}"#, ("context", "expected an object"));
+    let filter =
+        |condition: &str| format!(r#"{{"filter": {{"attributes": {{"price": {condition}}}}}}}"#);
+    ask(&filter(r#"{"min": "1.299,00 €"}"#), ("filter.attributes.price.min", "a number like 12.5"));
+    ask(&filter(r#"{"min": 9, "max": 3}"#), ("filter.attributes.price.min", "not be above max"));
+    ask(&filter(r#"{"below": 3}"#), ("filter.attributes.price.below", "`max`"));
     ask(r#"{"context": null, "session": null}"#, OK);
     ask("[20]", ("-", "object"));
     ask("", ("-", "object"));

@@ -10,6 +10,8 @@ use crate::failure::Failure;
 const OPAQUE_BYTES_MAX: usize = 512;
 /// The longest receipt, in bytes. A receipt contains the user's blocked items, at most [`limits::BLOCKED_ITEMS_MAX`].
 pub(super) const RECEIPT_BYTES_MAX: usize = limits::BODY_BYTES_MAX / 2;
+/// The longest token of a page, in bytes. It takes 8 for each item of the earlier pages.
+pub(super) const PAGE_BYTES_MAX: usize = 8 * limits::PAGED_ITEMS_MAX + 100;
 const SHOWN_CHARS: usize = 40;
 
 /// Checks a category, language, creator or key.
@@ -47,6 +49,11 @@ pub(super) fn validate_optional_text(
         )),
         None => Ok(text),
     }
+}
+
+/// Checks a text that may have several lines.
+pub(super) fn validate_prose(path: &str, text: String, max: usize) -> ValidationResult<String> {
+    validate_optional_text(path, text.replace(['\n', '\r', '\t'], " "), max).map(|_| text)
 }
 
 /// Returns a text in the composed normal form. Some systems write `é` as `e` and an accent, and both must be equal.

@@ -31,8 +31,11 @@ impl LogVersion {
     /// Adds the pairs of aggregate orders, the day of aggregate events, the time at which an item was added, packs with
     /// supports, and runs that another run replaces.
     pub const SEVENTH: Self = Self(7);
+    /// Adds typed attributes, descriptions, SKUs, partial changes of items, named rows, the event kind `undo`, and all
+    /// kinds of an item's events in a profile.
+    pub const EIGHTH: Self = Self(8);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::SEVENTH;
+    pub const NEWEST: Self = Self::EIGHTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

@@ -21,6 +21,7 @@ use bailiwick_proto::v1::person_server::{Person, PersonServer};
 use bailiwick_proto::v1::policies_server::{Policies, PoliciesServer};
 use bailiwick_proto::v1::probe_server::{Probe, ProbeServer};
 use bailiwick_proto::v1::recommendations_server::{Recommendations, RecommendationsServer};
+use bailiwick_proto::v1::rows_server::{Rows, RowsServer};
 use http::Response as HttpResponse;
 use tokio::time::timeout;
 use tonic::service::Routes;
@@ -61,6 +62,7 @@ pub(crate) fn build_routes(
         .add_service(ImportsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(PersonServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ItemsServer::new(api.clone()).max_decoding_message_size(most))
+        .add_service(RowsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(PoliciesServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(LawServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ClusterServer::new(api.clone()).max_decoding_message_size(most))
@@ -278,9 +280,48 @@ impl Imports for GrpcApi {
 }
 
 #[tonic::async_trait]
+impl Rows for GrpcApi {
+    async fn put(&self, request: Request<v1::Row>) -> GrpcResult<v1::ChangeRowResponse> {
+        self.forward(request).await
+    }
+
+    async fn get(&self, request: Request<v1::GetRowRequest>) -> GrpcResult<v1::Row> {
+        self.forward(request).await
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListRowsRequest>,
+    ) -> GrpcResult<v1::ListRowsResponse> {
+        self.forward(request).await
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteRowRequest>,
+    ) -> GrpcResult<v1::ChangeRowResponse> {
+        self.forward(request).await
+    }
+}
+
+#[tonic::async_trait]
 impl Items for GrpcApi {
     async fn put(&self, request: Request<Streaming<v1::Item>>) -> GrpcResult<v1::PutItemsResponse> {
-        self.upload_stream::<ItemReport>(request).await
+        self.upload_stream::<ItemReport<_>>(request).await
+    }
+
+    async fn patch_many(
+        &self,
+        request: Request<Streaming<v1::PatchItemRequest>>,
+    ) -> GrpcResult<v1::PutItemsResponse> {
+        self.upload_stream::<ItemReport<_>>(request).await
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListItemsRequest>,
+    ) -> GrpcResult<v1::ListItemsResponse> {
+        self.forward(request).await
     }
 
     async fn resize_vectors(

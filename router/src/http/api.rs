@@ -136,7 +136,13 @@ async fn dispatch_operation(
         BodyKind::Lines if operation == Operation::ImportEvents => {
             return upload_lines::<v1::ImportEventsResponse>(state, admitted, parts, body).await;
         }
-        BodyKind::Lines => return upload_lines::<ItemReport>(state, admitted, parts, body).await,
+        BodyKind::Lines if operation == Operation::PatchItems => {
+            return upload_lines::<ItemReport<v1::PatchItemRequest>>(state, admitted, parts, body)
+                .await;
+        }
+        BodyKind::Lines => {
+            return upload_lines::<ItemReport<v1::Item>>(state, admitted, parts, body).await;
+        }
         BodyKind::Nothing => Bytes::new(),
     };
     let path_parameter = extract_path_parameter(parts).await;

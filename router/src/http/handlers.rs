@@ -37,14 +37,14 @@ impl RouterState {
                 to_json_response(&self.forward::<_, v1::$answer>(admitted, &$request).await?)
             };
         }
-        let revision = || input.query.get_text("revision");
+        let text = |name| input.query.get_text(name);
         match admitted.operation {
             Operation::Recommend => {
                 to_json_response(&self.recommend(admitted, &input.parse_body()?).await?)
             }
             Operation::RecordEvents => self.record_json_events(admitted, &input).await,
             Operation::GetConsent => {
-                forward!(v1::GetConsentRequest { revision: revision() } => Consent)
+                forward!(v1::GetConsentRequest { revision: text("revision") } => Consent)
             }
             Operation::PutConsent => {
                 let request: v1::PutConsentRequest = input.parse_body()?;
@@ -52,7 +52,7 @@ impl RouterState {
                 forward!(request => Consent)
             }
             Operation::GetInterests => {
-                forward!(v1::GetInterestsRequest { revision: revision() } => Interests)
+                forward!(v1::GetInterestsRequest { revision: text("revision") } => Interests)
             }
             Operation::PutInterests => forward!(body PutInterestsRequest => Interests),
             Operation::Export | Operation::ExportLocal => self.stream_export(admitted, input).await,
@@ -68,7 +68,16 @@ impl RouterState {
             }
             Operation::ResolveHomes => forward!(body ResolveHomesRequest => ResolveHomesResponse),
             Operation::PatchItem => forward!(parse_item_patch(input)? => PatchItemResponse),
-            Operation::PutItems | Operation::ImportEvents => {
+            Operation::ListItems => {
+                forward!(v1::ListItemsRequest { after_item: text("after_item") } => ListItemsResponse)
+            }
+            Operation::PutRow => forward!(parse_row(input)? => ChangeRowResponse),
+            Operation::GetRow => forward!(v1::GetRowRequest { name: input.path_parameter? } => Row),
+            Operation::ListRows => forward!(v1::ListRowsRequest {} => ListRowsResponse),
+            Operation::DeleteRow => {
+                forward!(v1::DeleteRowRequest { name: input.path_parameter? } => ChangeRowResponse)
+            }
+            Operation::PutItems | Operation::PatchItems | Operation::ImportEvents => {
                 Err(Failure::new(ErrorKind::Broken, "an upload without lines").into())
             }
             Operation::GetItem => {
@@ -135,6 +144,11 @@ fn parse_draft_step(input: HttpInput) -> HandlerResult<v1::SignedRequest> {
 fn parse_item_patch(input: HttpInput) -> HandlerResult<v1::PatchItemRequest> {
     let body = input.parse_body()?;
     Ok(v1::PatchItemRequest { item: input.path_parameter?, ..body })
+}
+
+fn parse_row(input: HttpInput) -> HandlerResult<v1::Row> {
+    let body = input.parse_body()?;
+    Ok(v1::Row { name: input.path_parameter?, ..body })
 }
 
 /// Answers 202 for events that are buffered until their Raft group is available.

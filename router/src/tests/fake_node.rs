@@ -217,7 +217,12 @@ fn put_items(messages: Vec<Bytes>) -> Bytes {
             Err(failure) => errors.push(v1::LineError { line, error: failure.message }),
         }
     }
-    encode(&v1::PutItemsResponse { upserted, errors, revision: Some("catalog:1".into()) })
+    encode(&v1::PutItemsResponse {
+        upserted,
+        errors,
+        revision: Some("catalog:1".into()),
+        warnings: Vec::new(),
+    })
 }
 
 /// The service for all public methods.

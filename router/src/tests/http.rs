@@ -195,6 +195,8 @@ fn good_body(operation: Operation) -> &'static str {
         Operation::PutConsent => r#"{"consent": "granted"}"#,
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
+        Operation::PatchItems => r#"{"item": "318", "available": false}"#,
+        Operation::PutRow => r#"{"kind": "new"}"#,
         Operation::ResizeVectors => r#"{"dimensions": 3}"#,
         Operation::ReleaseModel => {
             r#"{"model": "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "by": "ops"}"#

@@ -1,5 +1,7 @@
 //! The summaries of uploads. Each kind of upload has its own.
 
+use std::marker::PhantomData;
+
 use bailiwick_core::limits;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::v1;
@@ -7,7 +9,7 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The most errors that the answer for items lists. Further ones are only counted.
+/// The most errors that the answer for items lists. Further ones are only counted. Further warnings are dropped.
 const ERRORS_MAX: usize = 1000;
 
 /// The summary of an upload so far.
@@ -30,19 +32,53 @@ pub(crate) trait UploadReport: Default {
     fn into_answer(self) -> Self::Answer;
 }
 
-#[derive(Default)]
-pub(crate) struct ItemReport {
-    answer: v1::PutItemsResponse,
-    unlisted_errors: u64,
+/// A line of an upload to the catalog: an item, or a change of one.
+pub(crate) trait CatalogLine: Message + Serialize + DeserializeOwned + Default {
+    const BATCH_ROWS_MAX: usize;
+
+    fn version_needed(&self) -> CallVersion;
 }
 
-impl UploadReport for ItemReport {
-    type Row = v1::Item;
-    type Answer = v1::PutItemsResponse;
-    const BATCH_ROWS_MAX: usize = 200;
+impl CatalogLine for v1::Item {
+    const BATCH_ROWS_MAX: usize = limits::BATCH_ITEMS_MAX;
 
-    fn version_needed(item: &v1::Item) -> CallVersion {
-        if item.sensitive.is_empty() { CallVersion::FIRST } else { CallVersion::THIRD }
+    fn version_needed(&self) -> CallVersion {
+        let has_skus = !self.skus.is_empty() || !self.sku_details.is_empty();
+        match self.sensitive.is_empty() {
+            _ if has_skus
+                || !self.typed_attributes.is_empty()
+                || !self.description().is_empty() =>
+            {
+                CallVersion::FIFTH
+            }
+            true => CallVersion::FIRST,
+            false => CallVersion::THIRD,
+        }
+    }
+}
+
+impl CatalogLine for v1::PatchItemRequest {
+    const BATCH_ROWS_MAX: usize = limits::BATCH_PATCHES_MAX;
+
+    fn version_needed(&self) -> CallVersion {
+        CallVersion::FIFTH
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct ItemReport<L> {
+    answer: v1::PutItemsResponse,
+    unlisted_errors: u64,
+    line: PhantomData<L>,
+}
+
+impl<L: CatalogLine> UploadReport for ItemReport<L> {
+    type Row = L;
+    type Answer = v1::PutItemsResponse;
+    const BATCH_ROWS_MAX: usize = L::BATCH_ROWS_MAX;
+
+    fn version_needed(line: &L) -> CallVersion {
+        line.version_needed()
     }
 
     fn add_error(&mut self, line: u32, error: String) {
@@ -61,6 +97,10 @@ impl UploadReport for ItemReport {
         for error in answer.errors {
             self.add_error(find_line(error.line), error.error);
         }
+        let warnings = answer.warnings.into_iter().take(ERRORS_MAX - self.answer.warnings.len());
+        self.answer
+            .warnings
+            .extend(warnings.map(|own| v1::LineError { line: find_line(own.line), ..own }));
     }
 
     fn describe_progress(&self) -> String {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_node::authority::{MessageGate, RefusalKind};
-use bailiwick_node::catalog::ItemCatalog;
+use bailiwick_node::catalog::read_item;
 use bailiwick_node::cluster::RaftGroup;
 use bailiwick_node::peer_rpc::PeerNetworkFactory;
 use bailiwick_node::start::NodeComponents;
@@ -127,10 +127,7 @@ impl RogueAttack<'_> {
     fn describe_victim(&self) -> Result<String, SimError> {
         let (view, catalog) =
             (self.victim.control.view(), self.cluster.find_group(VICTIM, &GroupId::Catalog(0))?);
-        let item = ItemCatalog::read_item(
-            catalog.reader(),
-            &FORGED_ITEM.parse().map_err(SimError::from_error)?,
-        );
+        let item = read_item(catalog.reader(), &FORGED_ITEM.parse().map_err(SimError::from_error)?);
         let law = (view.ledger.pack_sources(u32::MAX), view.ledger.report_suspensions());
         Ok(format!(
             "{:?}",

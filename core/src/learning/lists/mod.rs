@@ -36,7 +36,7 @@ pub struct DomainLists {
     pub next: ItemNeighbors,
     /// The items that users take right before or after each item.
     pub adjacent: ItemNeighbors,
-    /// The items that users buy in one order, without a link to them.
+    /// The items that users buy in one order.
     pub orders: ItemNeighbors,
 }
 

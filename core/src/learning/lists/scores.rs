@@ -43,12 +43,17 @@ impl NeighborScores {
                 scores.add_share(item, weight * nearness, by);
             }
         }
+        scores.scaled_to_best(shown)
+    }
+
+    /// Lets the best item that `shown` accepts score 1.
+    pub(super) fn scaled_to_best(self, shown: impl Fn(u32) -> bool) -> Self {
         let is_best = |best: f32, entry: &ScoreEntry| entry.sum > best && shown(entry.item);
-        let best = scores
+        let best = self
             .entries
             .iter()
             .fold(0.0, |best, entry| if is_best(best, entry) { entry.sum } else { best });
-        Self { unit: if best > 0.0 { best } else { f32::INFINITY }, ..scores }
+        Self { unit: if best > 0.0 { best } else { f32::INFINITY }, ..self }
     }
 
     #[inline]

@@ -19,13 +19,15 @@ pub(super) async fn apply_click(
     visit: &ShopVisit<'_>,
     form: &FormFields,
 ) -> Result<ClickOutcome, ShopError> {
-    for kind in ["like", "block", "unblock"] {
-        if let Some(item) = form.get(kind) {
-            return record_event(visit, kind, item).await;
+    if !visit.is_customer {
+        for kind in ["like", "block", "unblock", "cart", "undo"] {
+            if let Some(item) = form.get(kind) {
+                return record_event(visit, kind, item).await;
+            }
         }
-    }
-    if form.get("consent").or(form.get("toggle")).is_some() {
-        return change_consent(visit, form).await;
+        if form.get("consent").or(form.get("toggle")).is_some() {
+            return change_consent(visit, form).await;
+        }
     }
     let sentence = match (form.get("person").or(form.get("place")), form.get("gpc")) {
         (Some(_), _) => {
@@ -47,6 +49,7 @@ async fn record_event(
         id: format!("shop-{}", jiff::Timestamp::now().as_nanosecond()),
         item: item.to_owned(),
         kind: kind.to_owned(),
+        of: (kind == "undo").then(|| "cart".to_owned()),
         ..v1::Event::default()
     };
     let request = v1::RecordEventsRequest { events: vec![event], receipt: None };
@@ -61,6 +64,8 @@ async fn record_event(
 fn describe_event(kind: &str, title: &str, stored: &str) -> String {
     let (class, domain) = stored.split_once('@').unwrap_or((stored, ""));
     match (kind, class) {
+        ("cart", _) => format!("“{title}” is in your cart."),
+        ("undo", _) => format!("“{title}” has left your cart."),
         (_, "buffer") => {
             format!("Your {kind} of “{title}” waits, sealed, until home can store it.")
         }
@@ -79,7 +84,7 @@ async fn change_consent(
     let (consent, toggle) = (form.get("consent"), form.get("toggle"));
     let mut client = visit.home_client.clone();
     if consent == Some("parental") {
-        let child = visit.person;
+        let child = &visit.person;
         client = client
             .with_token(&visit.shop.tokens.mint_guardian_token(&child.subject, &child.home)?)?;
     }

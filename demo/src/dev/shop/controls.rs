@@ -1,10 +1,11 @@
 //! The choices that the shop offers.
 
 use bailiwick_core::policy::AgeBand;
-use bailiwick_pages::shop::ChoiceButton;
+use bailiwick_pages::shop::{ChoiceButton, PageLink};
 use bailiwick_proto::v1;
 
 use super::ShopEdge;
+use super::aisle::{HOME_ROWS, ShopPage};
 use super::people::Shopper;
 use super::visit::ShopVisit;
 use super::wording::name_place;
@@ -54,4 +55,16 @@ pub(super) fn list_switches(
         |field, label, is_on| create_button(field, if is_on { "off" } else { "on" }, label, is_on);
     let toggle = stored.map(|stored| switch("toggle", "Personalisation", stored.toggle != "off"));
     toggle.into_iter().chain([switch("gpc", "Global Privacy Control", visit.sends_gpc)]).collect()
+}
+
+/// Returns the links to the rows of the home page, and to the cart.
+pub(super) fn list_links(visit: &ShopVisit<'_>) -> Vec<PageLink> {
+    let rows = HOME_ROWS.map(|(row, label)| (ShopPage::Home(row.to_owned()), label.to_owned()));
+    let cart = (ShopPage::Cart, format!("Cart ({})", visit.aisle.cart.len()));
+    let to_link = |(page, label)| PageLink {
+        is_current: page == visit.aisle.page,
+        address: visit.format_address(page),
+        label,
+    };
+    rows.into_iter().chain([cart]).map(to_link).collect()
 }

@@ -9,12 +9,16 @@ impl FormFields {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(field, _)| field == name).map(|(_, value)| value.as_str())
+        self.get_all(name).next()
+    }
+
+    pub(super) fn get_all(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(move |(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns whether the form lists values under `name`, and `value` is not among them.
     pub(super) fn is_new_value(&self, name: &str, value: &str) -> bool {
-        self.get(name).is_some() && !self.0.iter().any(|field| field.0 == name && field.1 == value)
+        self.get(name).is_some() && !self.get_all(name).any(|own| own == value)
     }
 }
 

@@ -1,8 +1,10 @@
 //! The shop window of `bailiwick dev`. It is an ordinary app: it mints its people's tokens and calls the public API.
 //!
-//! The shop stores nothing. The URL names the person and the place, and the form carries what the last page showed.
+//! The shop stores nothing. The URL names the person, the place and the page, and the form carries what the last page showed.
 
 mod actions;
+mod aisle;
+mod cards;
 mod controls;
 mod covers;
 mod form;
@@ -53,6 +55,12 @@ enum ShopError {
     Starting,
     #[error("The shop has no such {0}. Open its first page, and choose there.")]
     UnknownChoice(&'static str),
+    #[error(
+        "A price is a number like 19.99, and the lowest comes first. Go back, and change the range."
+    )]
+    BadPrices,
+    #[error("The customer's {0}. Go back, and change it.")]
+    BadCustomer(String),
     #[error("The shop answers only its own page. Open it at 127.0.0.1 or localhost.")]
     ForeignSite,
     #[error("The request failed: {0}. Try again, or choose another place.")]

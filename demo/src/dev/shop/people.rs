@@ -1,8 +1,10 @@
-//! The people whom a visitor can be. The shop mints tokens for nobody else.
+//! The people whom a visitor can be. The shop writes for nobody else, and only looks as an imported customer.
 
 use bailiwick_core::ids::{Jurisdiction, Subject};
 use bailiwick_core::policy::AgeBand;
 
+use super::ShopError;
+use super::form::FormFields;
 use crate::dev::dataset_summary::ExampleUser;
 
 /// Made-up names for the example users of each home.
@@ -14,11 +16,26 @@ const NAMES: [(&str, &[&str]); 5] = [
     ("IN", &["Arjun"]),
 ];
 
+#[derive(Clone)]
 pub(super) struct Shopper {
     pub(super) name: String,
     pub(super) subject: Subject,
     pub(super) home: Jurisdiction,
     pub(super) age_band: AgeBand,
+}
+
+/// Returns the imported customer whom a URL names.
+pub(super) fn read_customer(id: &str, query: &FormFields) -> Result<Shopper, ShopError> {
+    let field = |name| query.get(name).unwrap_or_default().trim();
+    let refuse =
+        |name: &str, error: String| ShopError::BadCustomer(format!("{name} is wrong: {error}"));
+    Ok(Shopper {
+        name: id.to_owned(),
+        subject: Subject::new(id.trim()).map_err(|error| refuse("id", error.to_string()))?,
+        home: (field("home").parse::<Jurisdiction>())
+            .map_err(|error| refuse("home", error.to_string()))?,
+        age_band: field("age").parse().unwrap_or(AgeBand::Unknown),
+    })
 }
 
 /// Returns the examples and a guest without a history. So a cluster without users has a shop too.

@@ -9,10 +9,10 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_pages::reference::DEMO_TOKEN_PATH;
-use bailiwick_pages::shop::render_shop;
+use bailiwick_pages::shop::{CONTENT_POLICY, render_shop};
 use bailiwick_pages::{SiteKind, render_problem};
 use bytes::Bytes;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, REFRESH};
+use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFRESH};
 use http::{Method, StatusCode};
 
 use super::form::FormFields;
@@ -54,13 +54,14 @@ async fn show_window(
     method: Method,
     RawQuery(query): RawQuery,
     body: Bytes,
-) -> Result<Html<String>, ShopError> {
+) -> Result<impl IntoResponse, ShopError> {
     let query = FormFields::parse(query.unwrap_or_default().as_bytes());
     let form =
         if method == Method::POST { FormFields::parse(&body) } else { FormFields::default() };
     let visit = ShopVisit::new(&shop, &query, &form)?;
     let outcome = actions::apply_click(&visit, &form).await?;
-    Ok(Html(render_shop(&window::build_view(&visit, &form, outcome).await?)))
+    let page = render_shop(&window::build_view(&visit, &form, outcome).await?);
+    Ok(([(CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(page)))
 }
 
 async fn show_cover(Path(cover): Path<String>) -> Result<impl IntoResponse, ShopError> {
@@ -87,6 +88,7 @@ impl IntoResponse for ShopError {
         let (status, title) = match self {
             Self::Starting => (StatusCode::SERVICE_UNAVAILABLE, "Opening soon"),
             Self::UnknownChoice(_) => (StatusCode::NOT_FOUND, "Not found"),
+            Self::BadPrices | Self::BadCustomer(_) => (StatusCode::BAD_REQUEST, "No list"),
             Self::ForeignSite => (StatusCode::FORBIDDEN, "Refused"),
             Self::Client(_) | Self::Token(_) => (StatusCode::BAD_GATEWAY, "No list"),
         };

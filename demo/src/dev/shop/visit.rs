@@ -7,14 +7,18 @@ use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use super::aisle::{Aisle, ShopPage};
 use super::form::{FormFields, encode_component};
-use super::people::Shopper;
+use super::people::{Shopper, read_customer};
 use super::{Shop, ShopContent, ShopEdge, ShopError};
 
 pub(super) struct ShopVisit<'a> {
     pub(super) shop: &'a Shop,
     pub(super) content: &'a ShopContent,
-    pub(super) person: &'a Shopper,
+    pub(super) person: Shopper,
+    /// True if the person is an imported customer, whose data the shop leaves as they are.
+    pub(super) is_customer: bool,
+    pub(super) aisle: Aisle,
     pub(super) edge: &'a ShopEdge,
     pub(super) sends_gpc: bool,
     pub(super) law: ApplicableLaw,
@@ -34,9 +38,15 @@ impl<'a> ShopVisit<'a> {
         let content = shop.content.get().ok_or(ShopError::Starting)?;
         let choice =
             |name| form.get(name).or(query.get(name).filter(|_| form.get("person").is_none()));
-        let person = (content.people.iter())
-            .find(|person| choice("person").is_none_or(|sub| sub == person.subject.as_str()))
-            .ok_or(ShopError::UnknownChoice("person"))?;
+        let customer = query.get("customer").filter(|_| form.get("person").is_none());
+        let person = match customer {
+            Some(id) => read_customer(id, query)?,
+            None => (content.people.iter())
+                .find(|person| choice("person").is_none_or(|sub| sub == person.subject.as_str()))
+                .ok_or(ShopError::UnknownChoice("person"))?
+                .clone(),
+        };
+        let (is_customer, aisle) = (customer.is_some(), Aisle::read(query, form)?);
         let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
         let find_edge = |domain: &str| {
             shop.edges
@@ -57,7 +67,18 @@ impl<'a> ShopVisit<'a> {
         };
         let (local_client, home_client) = (connect(edge)?, connect(home_edge)?);
         let law = shop.packs.resolve_law(&person.home, &edge.location, today);
-        Ok(Self { shop, content, person, edge, sends_gpc, law, local_client, home_client })
+        Ok(Self {
+            shop,
+            content,
+            person,
+            is_customer,
+            aisle,
+            edge,
+            sends_gpc,
+            law,
+            local_client,
+            home_client,
+        })
     }
 
     /// Fetches the packs behind a decision, if staff have replaced the default ones.
@@ -83,22 +104,43 @@ impl<'a> ShopVisit<'a> {
         ))
     }
 
-    pub(super) fn format_address(&self) -> String {
-        let person = encode_component(self.person.subject.as_str());
-        let gpc = if self.sends_gpc { "&gpc=on" } else { "" };
-        format!("/?person={person}&place={}{gpc}", self.edge.domain)
+    /// Returns the fields of the URL that name the person and the place.
+    pub(super) fn list_person_fields(&self) -> Vec<(&'static str, String)> {
+        let Shopper { subject, home, age_band, .. } = &self.person;
+        let subject = subject.as_str().to_owned();
+        let mut fields = match self.is_customer {
+            true => vec![
+                ("customer", subject),
+                ("home", home.to_string()),
+                ("age", age_band.to_string()),
+            ],
+            false => vec![("person", subject)],
+        };
+        fields.push(("place", self.edge.domain.clone()));
+        fields.extend(self.sends_gpc.then(|| ("gpc", "on".to_owned())));
+        fields
+    }
+
+    /// Returns the URL of a page, with the same person, place, cart and prices.
+    pub(super) fn format_address(&self, page: ShopPage) -> String {
+        let fields = [self.list_person_fields(), self.aisle.with_page(page).list_fields()].concat();
+        format!(
+            "/?{}",
+            form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+        )
     }
 
     /// Returns the shell commands that ask for the same list.
-    pub(super) fn format_command(&self, limit: u32) -> String {
-        let Shopper { subject, home, age_band, .. } = self.person;
+    pub(super) fn format_command(&self, request: &serde_json::Value) -> String {
+        let Shopper { subject, home, age_band, .. } = &self.person;
         let subject = quote_for_shell(subject.as_str());
         let dir = quote_for_shell(&self.shop.layout.root().to_string_lossy());
         let gpc = if self.sends_gpc { " -H 'Sec-GPC: 1'" } else { "" };
         format!(
             "TOKEN=$(bailiwick dev token \\\n  --dir={dir} --sub={subject} \\\n  --home={home} --age={age_band})\n\
-             curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d '{{\"limit\": {limit}}}'{gpc}",
-            self.local_client.address()
+             curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d {}{gpc}",
+            self.local_client.address(),
+            quote_for_shell(&request.to_string())
         )
     }
 

@@ -1,18 +1,19 @@
-//! Asks the cluster for a list, and compares it with the one that the visitor saw before.
+//! Asks the cluster for the rows of a page, and compares them with those that the visitor saw before.
 
 use bailiwick_core::policy::describe_variant;
-use bailiwick_pages::shop::{ItemCard, LawStep, ShopView};
+use bailiwick_pages::shop::{CardRow, ItemCard, LawStep, PageSubject, ShopView};
 use bailiwick_proto::v1;
-use futures::future::join_all;
+use serde_json::Value;
 
 use super::actions::ClickOutcome;
+use super::aisle::ShopPage;
+use super::cards::{fetch_cards, fetch_product};
 use super::form::FormFields;
 use super::visit::ShopVisit;
-use super::{ShopError, controls, covers, law, wording};
+use super::{ShopError, controls, law, wording};
 use crate::data::is_positive_event;
 use crate::dev::dataset_summary::DatasetSummary;
 
-const LIST_LENGTH: u32 = 12;
 const LIKED_MAX: usize = 8;
 const BLOCKED_MAX: usize = 24;
 
@@ -26,21 +27,18 @@ pub(super) async fn build_view(
         visit.home_client.get("/v1/me/export").await.unwrap_or_default();
     // The last page's receipt keeps consent and blocks in force while home is down.
     let carried = form.get("receipt").filter(|_| form.get("person").is_none());
-    let fresh = stored.consent.as_ref().and_then(|consent| consent.receipt.as_deref());
-    let request = v1::RecommendRequest {
-        limit: Some(LIST_LENGTH),
-        revision: click.revision,
-        receipt: fresh.or(carried).map(str::to_owned),
-        ..v1::RecommendRequest::default()
-    };
-    let answer: v1::RecommendResponse =
-        visit.local_client.post("/v1/recommendations", &request).await?;
-    let mut items =
-        join_all(answer.items.iter().map(|ranked| fetch_card(visit, &ranked.item))).await;
-    for (card, ranked) in items.iter_mut().zip(answer.items) {
-        card.reason = ranked.why.into_iter().next().unwrap_or_default().text;
-        card.is_new = form.is_new_value("shown", &card.item);
+    let receipt =
+        stored.consent.as_ref().and_then(|consent| consent.receipt.as_deref()).or(carried);
+    let (mut rows, mut first) = (Vec::new(), None);
+    for (heading, mut request) in visit.aisle.list_requests() {
+        let command = visit.format_command(&request);
+        request["receipt"] = receipt.into();
+        request["revision"] = click.revision.clone().into();
+        let (row, answer) = fetch_row(visit, form, heading, &request).await?;
+        rows.push(row);
+        first.get_or_insert((command, answer));
     }
+    let (command, answer) = first.unwrap_or_default();
     let decision = answer.decision.unwrap_or_default();
     let changed_law = visit.fetch_changed_law(&decision).await;
     let law = changed_law.as_ref().unwrap_or(&visit.law);
@@ -49,17 +47,39 @@ pub(super) async fn build_view(
     for step in &mut steps {
         step.is_changed = form.is_new_value("step", &step.answer);
     }
+    let items = Vec::from_iter(rows.iter().flat_map(|row| &row.cards));
     let shown = items.iter().map(|card| ("shown", card.item.clone()));
+    let consent = stored.consent.as_ref().filter(|_| !visit.is_customer);
+    let notice = match visit.is_customer && stored.events.is_empty() {
+        true => {
+            "No event of this customer is stored. Check the id, the home and the import's consent."
+                .into()
+        }
+        false => describe_change(&click.sentence, &items, &steps),
+    };
+
     Ok(ShopView {
-        address: visit.format_address(),
+        address: visit.format_address(visit.aisle.page.clone()),
+        subject: match &visit.aisle.page {
+            ShopPage::Home(_) => PageSubject::Home,
+            ShopPage::Product(item) => {
+                PageSubject::Product(Box::new(fetch_product(visit, item).await))
+            }
+            ShopPage::Cart => PageSubject::Cart(fetch_cards(visit, &visit.aisle.cart).await),
+        },
+        links: controls::list_links(visit),
+        has_prices: visit.aisle.price_min.or(visit.aisle.price_max).is_some()
+            || items.iter().any(|card| card.price.is_some()),
+        is_customer: visit.is_customer,
+        address_fields: [visit.list_person_fields(), visit.aisle.list_fields()].concat(),
         hidden_fields: shown
             .chain(steps.iter().map(|step| ("step", step.answer.clone())))
-            .chain(request.receipt.map(|receipt| ("receipt", receipt)))
+            .chain(receipt.map(|receipt| ("receipt", receipt.to_owned())))
             .collect(),
         people: controls::list_people(visit),
         places: controls::list_places(visit),
-        consents: controls::list_consents(visit, stored.consent.as_ref()),
-        switches: controls::list_switches(visit, stored.consent.as_ref()),
+        consents: controls::list_consents(visit, consent),
+        switches: controls::list_switches(visit, consent),
         heading: format!(
             "For {}, in {}",
             visit.person.name,
@@ -70,40 +90,41 @@ pub(super) async fn build_view(
             .parse()
             .map_or("", |variant| describe_variant(variant).for_user)
             .into(),
-        notice: describe_change(&click.sentence, &items, &steps),
-        liked: fetch_cards(visit, list_newest_likes(stored.events), LIKED_MAX).await,
-        blocked: fetch_cards(visit, stored.blocked, BLOCKED_MAX).await,
-        items,
+        notice,
+        liked: fetch_cards(visit, &list_newest_likes(&stored.events)).await,
+        blocked: fetch_cards(visit, stored.blocked.iter().take(BLOCKED_MAX)).await,
+        rows,
         steps,
-        command: visit.format_command(LIST_LENGTH),
+        command,
         decision_json: serde_json::to_string_pretty(&decision).unwrap_or_default(),
         footnotes: list_footnotes(&visit.content.summary),
     })
 }
 
-fn list_newest_likes(mut events: Vec<v1::Event>) -> Vec<String> {
-    events.sort_by_cached_key(|event| event.at.as_ref()?.parse::<jiff::Timestamp>().ok());
-    events.into_iter().rev().filter(is_positive_event).map(|event| event.item).collect()
-}
-
-async fn fetch_cards(visit: &ShopVisit<'_>, ids: Vec<String>, count_max: usize) -> Vec<ItemCard> {
-    join_all(ids.iter().take(count_max).map(|id| fetch_card(visit, id))).await
-}
-
-async fn fetch_card(visit: &ShopVisit<'_>, id: &str) -> ItemCard {
-    let mut item = visit.fetch_item(id).await;
-    let cover = covers::choose_cover(&item);
-    item.category.truncate(2);
-    ItemCard {
-        cover,
-        category: item.category.join(" · "),
-        item: item.item,
-        title: item.title,
-        ..ItemCard::default()
+async fn fetch_row(
+    visit: &ShopVisit<'_>,
+    form: &FormFields,
+    heading: &'static str,
+    request: &Value,
+) -> Result<(CardRow, v1::RecommendResponse), ShopError> {
+    let answer: v1::RecommendResponse =
+        visit.local_client.post("/v1/recommendations", request).await?;
+    let mut cards = fetch_cards(visit, answer.items.iter().map(|ranked| &ranked.item)).await;
+    for (card, ranked) in cards.iter_mut().zip(&answer.items) {
+        card.reason = ranked.why.first().map(|why| why.text.clone()).unwrap_or_default();
+        card.is_new = form.is_new_value("shown", &card.item);
     }
+    let notes = answer.notices.iter().map(|notice| notice.text.clone()).collect();
+    Ok((CardRow { heading, notes, cards }, answer))
 }
 
-fn describe_change(click: &str, items: &[ItemCard], steps: &[LawStep]) -> String {
+fn list_newest_likes(events: &[v1::Event]) -> Vec<String> {
+    let mut likes = Vec::from_iter(events.iter().filter(|event| is_positive_event(event)));
+    likes.sort_by_cached_key(|event| event.at.as_ref()?.parse::<jiff::Timestamp>().ok());
+    likes.iter().rev().take(LIKED_MAX).map(|event| event.item.clone()).collect()
+}
+
+fn describe_change(click: &str, items: &[&ItemCard], steps: &[LawStep]) -> String {
     match items.iter().filter(|card| card.is_new).count() {
         _ if click.is_empty() => String::new(),
         0 if steps.iter().any(|step| step.is_changed) => {
@@ -117,6 +138,8 @@ fn describe_change(click: &str, items: &[ItemCard], steps: &[LawStep]) -> String
 
 fn list_footnotes(summary: &DatasetSummary) -> Vec<String> {
     let source = summary.describe_source().map(|source| format!("Data: {source}."));
-    let notice = "Names and pictures are made up. The default packs illustrate the law and are no legal advice.";
-    source.into_iter().chain(summary.made_up.clone()).chain([notice.to_owned()]).collect()
+    let made_up =
+        source.is_some().then(|| "Its users' names and its pictures are made up.".to_owned());
+    let notice = "The default packs illustrate the law and are no legal advice.".to_owned();
+    source.into_iter().chain(summary.made_up.clone()).chain(made_up).chain([notice]).collect()
 }

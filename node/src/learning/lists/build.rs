@@ -1,10 +1,11 @@
 //! One build of a domain's lists, trends and blends.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::{DomainLists, EventTimeline, TimedHistory, count_test_items};
+use bailiwick_core::learning::{
+    DomainLists, EventTimeline, OrderCounts, TimedHistory, count_test_items,
+};
 use bailiwick_core::policy::{LimitKind, LimitValues};
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_proto::failure::Failure;
@@ -17,9 +18,6 @@ use crate::recommend::BlendLesson;
 use crate::users::read::read_counts;
 use crate::users::release_popular_items;
 
-/// Uploads that follow each other within this time belong together.
-const UPLOAD_GAP_MS: i64 = 10_000;
-
 /// Lists that are not served yet, with the data that they were built from.
 pub(super) struct ListsDraft {
     /// The lists, with the blends of those before them.
@@ -30,8 +28,8 @@ pub(super) struct ListsDraft {
     k_min: u32,
 }
 
-/// An item with the times of its publication and its first upload.
-type ItemTimes = (ItemId, Option<UnixMillis>, UnixMillis);
+/// An item with its date, if it has one.
+type DatedItem = (ItemId, Option<UnixMillis>);
 
 impl FederatedLearning {
     /// Reads all groups and builds the lists and trends. Blocks on the disk, and computes for long.
@@ -48,9 +46,16 @@ impl FederatedLearning {
         let groups = self.shard_readers.iter().map(|group| read_counts(&group.reader));
         let counts = DomainCounts::from_groups(&groups.collect::<Result<Vec<_>, _>>()?, &numbering);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
-        let lists = DomainLists::build(numbering.len(), &histories, &counts.orders, floor);
+        let lists = DomainLists::build(
+            numbering.len(),
+            &histories,
+            &count_orders(&counts, &users, &histories),
+            floor,
+        );
         let lists = lists.map_err(TrainingDataError::from)?;
-        let dates = date_items(&items, &numbering);
+        let dates = Vec::from_iter(
+            items.iter().filter_map(|(item, date)| date.zip(numbering.number_of(item))),
+        );
         let timeline =
             EventTimeline::new(numbering.len(), &histories, dates.clone(), floor.item_min);
         let newest = timeline.newest_time().max(counts.daily.iter().map(|count| count.day).max());
@@ -67,12 +72,15 @@ impl FederatedLearning {
         Ok(ListsDraft { lists, users, counts, dates, k_min: limits.get(LimitKind::KMin) })
     }
 
-    /// Returns the items, the latest publication first, and the served blends.
-    fn read_catalog(&self) -> (Vec<ItemTimes>, Blends) {
+    /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
+    /// the catalog's first ones dates an item.
+    fn read_catalog(&self) -> (Vec<DatedItem>, Blends) {
         let catalog = self.catalog.view();
         let items = catalog.newest_rows().filter_map(|row| catalog.metadata(row));
-        let items =
-            items.map(|item| (item.id.clone(), item.published, item.added.unwrap_or_default()));
+        let filled_at = catalog.filled_at();
+        let items = items.map(|item| {
+            (item.id.clone(), item.published.or(item.added.filter(|at| *at > filled_at)))
+        });
         (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
     }
 
@@ -83,7 +91,12 @@ impl FederatedLearning {
         let tested = || histories.iter().copied().zip(count_test_items(&histories));
         let known: Vec<TimedHistory<'_>> =
             tested().map(|(user, count)| user.without_last(count)).collect();
-        let lists = DomainLists::build(numbering.len(), &known, &draft.counts.orders, floor);
+        let lists = DomainLists::build(
+            numbering.len(),
+            &known,
+            &count_orders(&draft.counts, &draft.users, &known),
+            floor,
+        );
         let lists = lists.map_err(TrainingDataError::from)?;
         let groups = self.shard_readers.iter().map(|group| &*group.popularity);
         let lesson = BlendLesson {
@@ -104,38 +117,14 @@ impl FederatedLearning {
     }
 }
 
-/// Returns the date of each item that has one. Without a publication, an item's first upload counts. The uploads that
-/// first filled the catalog don't, since their items are of any age.
-fn date_items(items: &[ItemTimes], numbering: &ItemNumbering) -> Vec<(UnixMillis, u32)> {
-    let uploads = BTreeSet::from_iter(items.iter().map(|(.., added)| *added));
-    let extend =
-        |end: UnixMillis, next| if next <= end.plus_ms(UPLOAD_GAP_MS) { next } else { end };
-    let filled_at = uploads.into_iter().reduce(extend);
-    let date = |(item, published, added): &ItemTimes| {
-        published
-            .or(Some(*added).filter(|_| Some(*added) > filled_at))
-            .zip(numbering.number_of(item))
-    };
-    items.iter().filter_map(date).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_uploads_date_no_item() {
-        let item = |id: &str, published: Option<i64>, added| {
-            (id.parse().unwrap(), published.map(UnixMillis), UnixMillis(added))
-        };
-        let items = [
-            item("a", None, 1000),
-            item("b", Some(5), 9000),
-            item("c", None, 18_000),
-            item("d", None, 60_000),
-        ];
-        let numbering =
-            ItemNumbering::new(items.iter().map(|(id, ..): &ItemTimes| id.clone()).collect());
-        assert_eq!(date_items(&items, &numbering), [(UnixMillis(5), 1), (UnixMillis(60_000), 3)]);
-    }
+/// Returns the counts of orders, with the linked purchases among the items of `histories`.
+fn count_orders(
+    counts: &DomainCounts,
+    users: &[UserHistory],
+    histories: &[TimedHistory<'_>],
+) -> OrderCounts {
+    counts.orders.with_purchases(users.iter().zip(histories).map(|(user, known)| {
+        let left_out = user.items.get(known.items.len()..).unwrap_or_default();
+        user.purchases.iter().copied().filter(|(_, item)| !left_out.contains(item)).collect()
+    }))
 }

@@ -135,6 +135,8 @@ pub struct UserHistory {
     pub items: Vec<u32>,
     /// The time at which the user last took each of them.
     pub times: Vec<UnixMillis>,
+    /// The items that the user bought, each with the time of its last purchase, oldest first.
+    pub purchases: Vec<(UnixMillis, u32)>,
 }
 
 impl UserHistory {
@@ -176,7 +178,13 @@ pub fn read_histories(
                     let (times, items) = liked_items(&person.profile, user_tag(key), find_number)
                         .into_iter()
                         .unzip();
+                    let bought = person.profile.behavior.iter();
+                    let mut purchases = Vec::from_iter(
+                        bought.filter_map(|own| Some((own.bought_at?, find_number(&own.item)?))),
+                    );
+                    purchases.sort_unstable();
                     kept.push(UserHistory {
+                        purchases,
                         tag: user_tag(key),
                         home: person.facts.home.clone(),
                         items,

@@ -15,6 +15,7 @@ use self::lists::ListScores;
 use self::vectors::{ModelScores, VectorScores};
 use super::evidence::Evidence;
 use super::seeds::SeedItems;
+use crate::catalog::PassingRows;
 
 /// The name and the description of one source. Users see the description.
 pub(super) struct FitKind {
@@ -96,8 +97,7 @@ pub(super) struct FitSource<'a> {
     kind: &'static FitKind,
     evidence: &'a Evidence<'a>,
     seeds: &'a SeedItems,
-    /// The only rows that can pass the filters, if they are few.
-    allowed_rows: Option<&'a [RowId]>,
+    passing: Option<&'a PassingRows>,
     only_orders: bool,
     /// The scores. They are computed once it is known which rows may be shown.
     scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
@@ -108,10 +108,10 @@ impl<'a> FitSource<'a> {
         kind: &'static FitKind,
         evidence: &'a Evidence<'a>,
         seeds: &'a SeedItems,
-        allowed_rows: Option<&'a [RowId]>,
+        passing: Option<&'a PassingRows>,
         only_orders: bool,
     ) -> Self {
-        Self { kind, evidence, seeds, allowed_rows, only_orders, scores: OnceCell::new() }
+        Self { kind, evidence, seeds, passing, only_orders, scores: OnceCell::new() }
     }
 
     fn compute_scores(
@@ -119,13 +119,11 @@ impl<'a> FitSource<'a> {
         wanted: usize,
         filter: &RowFilter<'_>,
     ) -> Option<Box<dyn RowScores + 'a>> {
-        let Self { evidence, seeds, allowed_rows, .. } = *self;
+        let Self { evidence, seeds, passing, .. } = *self;
         let (texts, shown) = (evidence.catalog.texts(), |row| filter.allows(row));
         Some(match self.kind.part {
-            BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, allowed_rows)?),
-            BlendPart::Vectors => {
-                Box::new(VectorScores::new(evidence.catalog, seeds, allowed_rows)?)
-            }
+            BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, passing)?),
+            BlendPart::Vectors => Box::new(VectorScores::new(evidence.catalog, seeds, passing)?),
             BlendPart::Texts => Box::new(texts.score_history(seeds.weighted_rows(), wanted, shown)),
             BlendPart::RecentTexts => {
                 let latest = seeds.latest_rows(8, |place| (-place / 2.0).exp());

@@ -6,7 +6,7 @@ use bailiwick_core::math::{add_scaled, dot, normalize_vector};
 use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
 
 use super::RowScores;
-use crate::catalog::{CatalogView, RowBinding};
+use crate::catalog::{CatalogView, PassingRows, RowBinding};
 use crate::models::ServedModel;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;
@@ -14,13 +14,14 @@ use crate::recommend::seeds::SeedItems;
 /// The most seeds that may explain a candidate: by the items' own vectors, and by the model's longer ones.
 const EXPLAINING_SEEDS_MAX: usize = 50;
 const EXPLAINING_PAIRS_MAX: usize = 4;
+/// If at most one row in this many passes, the index gets them as a set. It can then score them instead of searching.
+const LISTED_SHARE: usize = 16;
 
 /// A search in an index, whose numbers may differ from the catalog's rows.
 struct IndexSearch<'a> {
     index: &'a LiveIndex,
     query: &'a [f32],
-    /// The only rows that can pass the filters, if they are few. The index then scores these instead of searching.
-    allowed_rows: Option<&'a [RowId]>,
+    passing: Option<&'a PassingRows>,
 }
 
 impl IndexSearch<'_> {
@@ -31,19 +32,31 @@ impl IndexSearch<'_> {
         to_number: impl Fn(RowId) -> Option<u32>,
         to_row: impl Fn(u32) -> Option<RowId>,
     ) -> Result<Vec<RowId>, String> {
-        let is_kept = |number| to_row(number).is_some_and(|row| filter.allows(row));
-        let to_passing = |row: &RowId| to_number(*row).filter(|_| filter.allows(*row));
-        let allowed: Option<Bitmap> = match filter.passing_rows() {
-            Some(rows) => Some(rows.iter().filter_map(to_passing).collect()),
-            None => self.allowed_rows.map(|rows| rows.iter().filter_map(to_passing).collect()),
+        let search = |kept: Filter<'_>| {
+            let hits = self.index.search(self.query, wanted, wanted.max(self.index.ef()), kept);
+            let hits = hits.map_err(|error| error.to_string())?;
+            Ok(Vec::from_iter(hits.into_iter().filter_map(|hit| to_row(hit.row))))
         };
-        let kept = allowed.as_ref().map_or(Filter::Where(&is_kept), Filter::Rows);
-        let hits = self.index.search(self.query, wanted, wanted.max(self.index.ef()), kept);
-        Ok(hits
-            .map_err(|error| error.to_string())?
-            .into_iter()
-            .filter_map(|hit| to_row(hit.row))
-            .collect())
+        if let Some(rows) = filter.passing_rows() {
+            let allowed = rows.iter().filter(|row| filter.allows(**row));
+            return search(Filter::Rows(&allowed.filter_map(|row| to_number(*row)).collect()));
+        }
+        if let Some(few) =
+            self.passing.filter(|rows| rows.count() * LISTED_SHARE <= self.index.len())
+        {
+            // The other filters seldom drop a row, so they check only the hits.
+            let mut hits =
+                search(Filter::Rows(&Bitmap::from_iter(few.iter().filter_map(&to_number))))?;
+            let found = hits.len();
+            hits.retain(|row| filter.allows(*row));
+            if found < wanted || hits.len() * 2 > wanted {
+                return Ok(hits);
+            }
+        }
+        let may_pass = |row: &RowId| self.passing.is_none_or(|rows| rows.contains(*row));
+        search(Filter::Where(&|number| {
+            to_row(number).filter(may_pass).is_some_and(|row| filter.allows(row))
+        }))
     }
 }
 
@@ -55,7 +68,7 @@ pub(super) struct ModelScores<'a> {
     /// The seeds with their weights, ascending by row.
     seeds: Vec<(RowId, f32)>,
     occasion: Occasion,
-    allowed_rows: Option<&'a [RowId]>,
+    passing: Option<&'a PassingRows>,
 }
 
 impl<'a> ModelScores<'a> {
@@ -63,7 +76,7 @@ impl<'a> ModelScores<'a> {
     pub(super) fn new(
         evidence: &'a Evidence<'a>,
         seeds: &SeedItems,
-        allowed_rows: Option<&'a [RowId]>,
+        passing: Option<&'a PassingRows>,
     ) -> Option<Self> {
         let model = evidence.catalog.served_model()?;
         let number = |(row, weight)| Some((evidence.model_number(row)?, weight));
@@ -73,7 +86,7 @@ impl<'a> ModelScores<'a> {
         )?;
         let (occasion, mut seeds) = (seeds.occasion, Vec::from_iter(seeds.weighted_rows()));
         seeds.sort_unstable_by_key(|(row, _)| *row);
-        Some(Self { evidence, model, scorer, seeds, occasion, allowed_rows })
+        Some(Self { evidence, model, scorer, seeds, occasion, passing })
     }
 
     /// Returns the seeds that enough users took together with a row. No reason may name another one.
@@ -98,7 +111,7 @@ impl RowScores for ModelScores<'_> {
         let to_row =
             |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
         let (index, query) = (self.model.index(), self.scorer.index_query());
-        IndexSearch { index, query, allowed_rows: self.allowed_rows }
+        IndexSearch { index, query, passing: self.passing }
             .find_nearest(wanted, filter, to_number, to_row)
     }
 
@@ -107,7 +120,7 @@ impl RowScores for ModelScores<'_> {
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        if self.occasion == Occasion::InView {
+        if self.occasion == Occasion::InView && self.seeds.len() == 1 {
             return self.seeds.first().map(|(row, _)| *row);
         }
         let target = self.evidence.model_number(row)?;
@@ -126,7 +139,7 @@ pub(super) struct VectorScores<'a> {
     mean_products: [f32; 2],
     /// The newest seeds, each with its weight and the product of its vector with the mean.
     seeds: Vec<(RowId, f32, f32)>,
-    allowed_rows: Option<&'a [RowId]>,
+    passing: Option<&'a PassingRows>,
 }
 
 impl<'a> VectorScores<'a> {
@@ -134,7 +147,7 @@ impl<'a> VectorScores<'a> {
     pub(super) fn new(
         catalog: &'a CatalogView<'a>,
         seeds: &SeedItems,
-        allowed_rows: Option<&'a [RowId]>,
+        passing: Option<&'a PassingRows>,
     ) -> Option<Self> {
         catalog.item_index()?;
         let mean = catalog.mean_vector();
@@ -157,7 +170,7 @@ impl<'a> VectorScores<'a> {
             query,
             mean_products,
             seeds: newest,
-            allowed_rows,
+            passing,
         })
     }
 }
@@ -166,7 +179,7 @@ impl RowScores for VectorScores<'_> {
     /// The index has the vectors as they were sent. The mean lowers all their products with the query alike.
     fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
         let Some(index) = self.catalog.item_index() else { return Ok(Vec::new()) };
-        IndexSearch { index, query: &self.query, allowed_rows: self.allowed_rows }
+        IndexSearch { index, query: &self.query, passing: self.passing }
             .find_nearest(wanted, filter, Some, Some)
     }
 

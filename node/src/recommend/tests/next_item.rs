@@ -5,12 +5,6 @@ use bailiwick_core::learning::{ItemTrend, ItemTrends};
 
 use super::*;
 
-/// Returns a catalog whose users went through the items 0 to 29, or 100 to 129.
-fn two_series() -> ServedLists {
-    let series = |first: u32| std::iter::repeat_n(Vec::from_iter(first..first + 30), 6);
-    lists_of(&Vec::from_iter(series(0).chain(series(100))))
-}
-
 fn with_lists(lists: ServedLists) -> ItemCatalog {
     let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).collect());
     catalog.serve_lists(Arc::new(lists));
@@ -76,7 +70,13 @@ fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
     let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).chain(kettles).collect());
     assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
     let (view, history) = (catalog.view(), liked(&[]));
-    let shown = items_to_proto(&ranked(&view, &history), &view, &history, HistoryDisclosure::Named);
+    let shown = items_to_proto(
+        &ranked(&view, &history),
+        &view,
+        &history,
+        HistoryDisclosure::Named,
+        &BTreeSet::new(),
+    );
     assert!(shown.iter().all(|item| item.why[0].key == "catalog"), "no editor chose them");
     assert!(shown.iter().filter(|shown| shown.item.as_str() < "0040").count() < 10);
 }

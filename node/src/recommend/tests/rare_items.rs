@@ -31,19 +31,19 @@ fn names(catalog: &CatalogView<'_>, found: &[(RowId, SourceScore)]) -> Vec<u32> 
 fn the_items_of_a_rare_category_are_found_without_the_others() {
     let item_catalog = dated();
     let catalog = item_catalog.view();
-    let rows = catalog.rows_in_categories(["rare"].into_iter(), 10).unwrap();
-    let find = |allowed_rows: Option<&[RowId]>| {
+    let rows = in_categories(&catalog, &["rare"]);
+    let find = |passing| {
         let looked_at = std::cell::Cell::new(0);
         let keep = |row: RowId| {
             looked_at.set(looked_at.get() + 1);
-            rows.contains(&row)
+            rows.contains(row)
         };
-        let source = EditorialSource { catalog: &catalog, allowed_rows };
+        let source = EditorialSource { catalog: &catalog, passing };
         let found = source.find_candidates(100, &RowFilter::new(&keep)).unwrap();
         (names(&catalog, &found), looked_at.get())
     };
     let expected: Vec<u32> = (0..10).rev().map(|n| n * 40).collect();
-    assert_eq!(find(Some(&Vec::from_iter(rows.iter().copied()))), (expected.clone(), 10));
+    assert_eq!(find(Some(&rows)), (expected.clone(), 10));
     assert_eq!(find(None), (expected, 400));
 }
 

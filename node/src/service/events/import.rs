@@ -10,7 +10,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
-    AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, LimitKind, decide_with,
+    AgeAssurance, AgeBand, Consent, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
 };
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
@@ -20,7 +20,7 @@ use bailiwick_proto::validate::{self, CheckedEvent};
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
-use super::{EventService, PendingEvents, RecordError, new_event};
+use super::{EventService, PendingEvents, RecordError};
 use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::service::UserShard;
@@ -170,7 +170,7 @@ impl ImportService {
         // An event without a time may be from before an erasure.
         let asked_at =
             if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
-        let events = events.into_iter().map(|event| new_event(event, now)).collect();
+        let events = self.events.to_user_events(events, now);
         let pending = PendingEvents {
             key: user.key,
             shard,
@@ -186,8 +186,13 @@ impl ImportService {
         match self.events.store_as_decided(&pending, &decision).await {
             Ok(stored) => {
                 let (total, _) = stored.total();
-                (report.linked, report.counted) =
-                    (stored.linked.0.accepted, stored.counted.0.accepted);
+                let linked =
+                    stored.linked.0.accepted.saturating_sub(total.undone + total.unmatched);
+                (report.linked, report.counted) = (linked, stored.counted.0.accepted);
+                report.undone = total.undone;
+                if decision.event_placement == EventPlacement::Aggregate {
+                    report.not_undone = total.unmatched;
+                }
                 report.duplicates = total.duplicates;
                 report.leave_out(
                     "the person was erased since",

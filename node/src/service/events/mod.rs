@@ -59,14 +59,14 @@ struct PendingEvents<'a> {
 impl PendingEvents<'_> {
     /// Checks that all members of the group know the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
-        match self
-            .events
+        let version_needed = |event: &UserEvent| match event.kind {
+            EventKind::Undo => LogVersion::EIGHTH,
+            EventKind::Cart | EventKind::Unblock => LogVersion::THIRD,
+            _ => LogVersion::FIRST,
+        };
+        self.events
             .iter()
-            .any(|event| matches!(event.kind, EventKind::Cart | EventKind::Unblock))
-        {
-            true => self.shard.group.require_log_version(LogVersion::THIRD),
-            false => Ok(()),
-        }
+            .try_for_each(|event| self.shard.group.require_log_version(version_needed(event)))
     }
 }
 
@@ -132,7 +132,7 @@ impl EventService {
         let pending = PendingEvents {
             shard: self.users.shards.shard_of(&key)?,
             key,
-            events: batch.events.into_iter().map(|event| new_event(event, now)).collect(),
+            events: self.to_user_events(batch.events, now),
             facts: facts_from_caller(caller, self.context.anonymous_service),
             asked_at: caller.asked_at,
             timeout: self.context.time_limits.events_timeout,
@@ -177,6 +177,16 @@ impl EventService {
         let user = self.users.load_user_context(caller, receipt, law).await.ok()?;
         let is_confirmed = user.home_status == HomeStatus::Reachable;
         is_confirmed.then(|| user.request_facts(caller, self.context.anonymous_service))
+    }
+
+    /// Converts checked events. An event about a SKU becomes one about its item.
+    fn to_user_events(&self, events: Vec<CheckedEvent>, now: UnixMillis) -> Vec<UserEvent> {
+        let catalog = self.item_catalog.view();
+        let convert = |event: CheckedEvent| {
+            let item = catalog.find_sku_owner(&event.item).cloned().unwrap_or(event.item);
+            new_event(CheckedEvent { item, ..event }, now)
+        };
+        events.into_iter().map(convert).collect()
     }
 
     fn is_home(&self, law: &ApplicableLaw) -> bool {
@@ -260,6 +270,7 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         log_id: event.log_id,
         position: event.position,
         order: event.order,
+        undo: event.undo,
     }
 }
 
@@ -272,6 +283,7 @@ fn build_response(
         accepted: applied.accepted,
         duplicates: applied.duplicates,
         past: applied.erased,
+        undone: applied.undone,
         stored: placement.to_string(),
         revision,
         errors: Vec::new(),

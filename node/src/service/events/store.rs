@@ -36,7 +36,8 @@ impl StoredEvents {
 }
 
 impl EventService {
-    /// Returns the place of one event. It depends on the event's kind, and on whether its item is sensitive.
+    /// Returns the place of one event. It depends on the event's kind, and on whether its item is sensitive. An undo goes
+    /// where the events went that it takes back.
     pub(in crate::service) fn place_event(
         &self,
         decision: &Decision,
@@ -47,7 +48,8 @@ impl EventService {
             .find_row(&event.item)
             .filter(|row| catalog.is_sensitive(*row))
             .map(|_| Signal::Sensitive);
-        decision.place_event(sensitive.into_iter().chain([event.kind.required_signal()]).collect())
+        let kind = event.undo.as_ref().map_or(event.kind, |target| target.kind);
+        decision.place_event(sensitive.into_iter().chain([kind.required_signal()]).collect())
     }
 
     /// Returns the place of the event of which the most is kept. An instruction never leads away from home.
@@ -240,5 +242,7 @@ pub(super) fn add_outcome(total: &mut (CommandOutcome, u64), part: &(CommandOutc
     total.0.accepted = total.0.accepted.saturating_add(part.0.accepted);
     total.0.duplicates = total.0.duplicates.saturating_add(part.0.duplicates);
     total.0.erased = total.0.erased.saturating_add(part.0.erased);
+    total.0.undone = total.0.undone.saturating_add(part.0.undone);
+    total.0.unmatched = total.0.unmatched.saturating_add(part.0.unmatched);
     total.1 = total.1.max(part.1);
 }

@@ -29,7 +29,11 @@ impl EventService {
     ) {
         let here = self.context.domain();
         let Some(home) = decision.home_domain.as_ref().filter(|home| *home != here) else { return };
-        let events = Vec::from_iter(events.iter().filter(|event| event.kind.is_instruction()));
+        let events = Vec::from_iter(events.iter().filter(|event| {
+            event.undo.as_ref().map_or(event.kind.is_instruction(), |target| {
+                matches!(target.kind, EventKind::Block | EventKind::Dislike)
+            })
+        }));
         if events.is_empty() {
             return;
         }
@@ -77,7 +81,7 @@ fn event_to_instruction(event: &UserEvent) -> Instruction {
     Instruction {
         id: event.id.as_str().to_owned(),
         item: event.item.to_string(),
-        is_unblock: event.kind == EventKind::Unblock,
+        is_unblock: matches!(event.kind, EventKind::Unblock | EventKind::Undo),
         at_ms: Some(event.at.0),
     }
 }

@@ -115,5 +115,10 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
         log_id: event.log_id.clone(),
         position: event.position,
         order: None,
+        of: event.undo.as_ref().map(|target| target.kind.as_str().to_owned()),
+        event: event
+            .undo
+            .as_ref()
+            .and_then(|target| Some(target.event.as_ref()?.as_str().to_owned())),
     }
 }

@@ -272,6 +272,8 @@ fn to_past_interactions(entries: &[ProfileEntry]) -> Vec<PastInteraction> {
         kind: entry.kind.parse().unwrap_or(EventKind::View),
         weight: entry.weight,
         at: entry.at,
+        other_kinds: entry.other_kinds,
+        is_bought_again: entry.is_bought_again,
     };
     // Profiles from before log version 4 hold blocks. A block only takes its own item away.
     entries.iter().filter(|entry| entry.kind != EventKind::Block.as_str()).map(touch).collect()

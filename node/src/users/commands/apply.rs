@@ -159,6 +159,17 @@ fn record_events(
     if remaining.is_empty() && erased > 0 {
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
+    // Nor must an undo create a user of whom nothing is stored.
+    let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user));
+    if !is_stored && !remaining.is_empty() && remaining.iter().all(|event| event.undo.is_some()) {
+        let undos = u32::try_from(remaining.len()).unwrap_or(u32::MAX);
+        return Ok(CommandOutcome {
+            accepted: undos,
+            unmatched: undos,
+            erased,
+            ..CommandOutcome::default()
+        });
+    }
     let key = proposed_key.resolve_key(batch, user)?;
     let outcome = user_events::apply(batch, user, &key, &remaining, events, now)?;
     Ok(CommandOutcome { erased, ..outcome })

@@ -4,4 +4,5 @@ pub(super) mod anonymous_events;
 pub(crate) mod apply;
 pub(super) mod builder;
 pub(super) mod erase;
+mod undo;
 pub(super) mod user_events;

@@ -5,6 +5,7 @@ use bailiwick_proto::store::{EventRow, LinkedEvents, ProfileRow};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
+use super::undo::UndoableEvents;
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::blocks::BlockedItemsBuilder;
 use crate::users::rows::command_batch::CommandBatch;
@@ -62,10 +63,12 @@ pub(in crate::users) fn apply(
     let mut outcome = CommandOutcome::default();
     let profile_key = UsersRowKind::Profile.user_row_key(DEFAULT_TENANT, user);
     let mut profile =
-        profile::ProfileBuilder::new(batch.get_sealed::<ProfileRow>(key, &profile_key)?);
+        profile::ProfileBuilder::new(batch.get_sealed::<ProfileRow>(key, &profile_key)?)
+            .with_all_kinds(batch.log_version() >= LogVersion::EIGHTH);
+    let mut undoable = UndoableEvents::new(user, key, events);
     let mut blocks = BlockedItemsBuilder::new(*user, key);
     for event in events {
-        let mut row = event_row_key(user, key, event);
+        let mut row = event_row_key(user, key, &event.id);
         while is_planted(Mutant::CountTwice) && batch.contains_key(&row) {
             row.push(0);
         }
@@ -74,6 +77,17 @@ pub(in crate::users) fn apply(
             continue;
         }
         outcome.accepted += 1;
+        if let Some(target) = &event.undo {
+            let is_matched =
+                undoable.take_back(batch, (event, target), &mut profile, &mut blocks)?;
+            *if is_matched { &mut outcome.undone } else { &mut outcome.unmatched } += 1;
+            // The row lets a repeated undo leave newer events alone. One that names its event needs none.
+            if is_matched && target.event.is_none() {
+                batch.put_sealed(key, row, &event.to_row())?;
+            }
+            continue;
+        }
+        undoable.add_row(event, &row);
         let counted = !command.uncounted && count_user_once(batch, user, key, event, now)?;
         let counted_day = day_of(now).filter(|_| counted);
         batch.put_sealed(key, row, &EventRow { counted_day, ..event.to_row() })?;

@@ -82,13 +82,13 @@ impl<'a> EventReader<'a> {
     /// Returns whether an event with the same id is stored.
     pub fn has_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
         let Some(user) = &self.rows else { return Ok(false) };
-        Ok(user.reader.get(&event_row_key(&user.person, &user.key, event))?.is_some())
+        Ok(user.reader.get(&event_row_key(&user.person, &user.key, &event.id))?.is_some())
     }
 
     /// Returns whether an event with the same id, but another item or kind, is stored.
     pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
         let Some(user) = &self.rows else { return Ok(false) };
-        let key = event_row_key(&user.person, &user.key, event);
+        let key = event_row_key(&user.person, &user.key, &event.id);
         let Some(value) = user.reader.get(&key)? else { return Ok(false) };
         let stored = UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?;
         Ok((&stored.item, stored.kind) != (&event.item, event.kind))

@@ -8,7 +8,7 @@ use super::schema::UsersRowKind;
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 
 pub use bailiwick_proto::validate::EventKind;
-use bailiwick_proto::validate::{RATING_MAX, RATING_MIN};
+use bailiwick_proto::validate::{RATING_MAX, RATING_MIN, UndoTarget};
 
 use super::outcome::CommandRefusal;
 use super::schema::FORMAT;
@@ -24,9 +24,9 @@ pub(in crate::users) enum ProfileSection {
     Behavior,
 }
 
-pub(super) fn profile_section(kind: EventKind) -> ProfileSection {
+pub(in crate::users) fn profile_section(kind: EventKind) -> ProfileSection {
     match kind {
-        EventKind::Impression | EventKind::Unblock => ProfileSection::Excluded,
+        EventKind::Impression | EventKind::Unblock | EventKind::Undo => ProfileSection::Excluded,
         EventKind::View | EventKind::Play | EventKind::Cart | EventKind::Purchase => {
             ProfileSection::Behavior
         }
@@ -57,6 +57,8 @@ pub struct UserEvent {
     pub position: Option<u32>,
     /// The order of a purchase. No row keeps it.
     pub order: Option<EventId>,
+    /// The events that an [`EventKind::Undo`] takes back.
+    pub undo: Option<UndoTarget>,
 }
 
 impl UserEvent {
@@ -64,7 +66,17 @@ impl UserEvent {
     pub(crate) fn from_row(row: &EventRow) -> Result<Self, CommandRefusal> {
         let bad =
             |error: bailiwick_core::ids::IdError| CommandRefusal::malformed(error.to_string());
+        let target = |kind| {
+            Ok::<_, CommandRefusal>(UndoTarget {
+                kind,
+                event: (!row.event.is_empty())
+                    .then(|| EventId::new(row.event.as_str()))
+                    .transpose()
+                    .map_err(bad)?,
+            })
+        };
         let event = Self {
+            undo: row.of.parse().ok().map(target).transpose()?,
             id: EventId::new(row.id.as_str()).map_err(bad)?,
             item: ItemId::new(row.item.as_str()).map_err(bad)?,
             kind: row.kind.parse().map_err(|_| CommandRefusal::unknown_change())?,
@@ -89,6 +101,13 @@ impl UserEvent {
             log_id: self.log_id.clone().unwrap_or_default(),
             position: self.position,
             counted_day: None,
+            of: self.undo.as_ref().map_or("", |target| target.kind.as_str()).to_owned(),
+            event: self
+                .undo
+                .as_ref()
+                .and_then(|target| target.event.as_ref())
+                .map_or("", EventId::as_str)
+                .to_owned(),
         }
     }
 
@@ -118,7 +137,7 @@ impl UserEvent {
     #[must_use]
     pub fn weight(&self) -> f32 {
         match self.kind {
-            EventKind::Impression | EventKind::Unblock => 0.0,
+            EventKind::Impression | EventKind::Unblock | EventKind::Undo => 0.0,
             EventKind::View => 0.3,
             EventKind::Play => 0.5,
             EventKind::Cart => 0.7,
@@ -162,8 +181,8 @@ pub(in crate::users) fn check_event_count(events: usize) -> Result<(), CommandRe
 }
 
 /// Returns the key of an event's row.
-pub(in crate::users) fn event_row_key(user: &UserKey, key: &DataKey, event: &UserEvent) -> Vec<u8> {
-    let id = key.keyed_hash("event", &[event.id.as_str().as_bytes()]);
+pub(in crate::users) fn event_row_key(user: &UserKey, key: &DataKey, event: &EventId) -> Vec<u8> {
+    let id = key.keyed_hash("event", &[event.as_str().as_bytes()]);
     UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id])
 }
 
@@ -212,6 +231,7 @@ mod tests {
                 log_id: Some("l".into()),
                 position: Some(0),
                 order: None,
+                undo: Some(UndoTarget { kind, event: "e0".parse().ok() }),
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
         }

@@ -102,6 +102,10 @@ pub struct CommandOutcome {
     pub duplicates: u32,
     /// The number of events that were dropped, because they are from before an erasure.
     pub erased: u32,
+    /// The number of accepted undos that took something back.
+    pub undone: u32,
+    /// The number of accepted undos that found nothing. They are not stored.
+    pub unmatched: u32,
     /// The consent after a command that changes it.
     pub consent: Option<ConsentState>,
 }
@@ -124,6 +128,8 @@ impl CommandOutcome {
             accepted: outcome.accepted,
             duplicates: outcome.duplicates,
             erased: outcome.past,
+            undone: outcome.undone,
+            unmatched: outcome.unmatched,
             consent: consent.map_err(|e| CommandRefusal::malformed(e.to_string()))?,
         })
     }

@@ -7,6 +7,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use bailiwick_proto::store::{Interaction, ProfileRow};
+use bailiwick_proto::validate::EventKindSet;
 use prost::Message as _;
 
 use super::event::{EventKind, ProfileSection, UserEvent, profile_section};
@@ -23,11 +24,38 @@ pub(super) const PROFILE_BYTES_MAX: usize = 48 << 10;
 pub(in crate::users) struct ProfileBuilder {
     row: ProfileRow,
     changed: bool,
+    /// Whether an entry keeps the kinds of all its events. It does from log version 8 on.
+    keeps_kinds: bool,
 }
 
 impl ProfileBuilder {
     pub(in crate::users) fn new(row: Option<ProfileRow>) -> Self {
-        Self { row: row.unwrap_or_default(), changed: false }
+        Self { row: row.unwrap_or_default(), changed: false, keeps_kinds: false }
+    }
+
+    pub(in crate::users) fn with_all_kinds(self, keeps_kinds: bool) -> Self {
+        Self { keeps_kinds, ..self }
+    }
+
+    /// Removes what the events of one kind have made of an item: its whole entry in their section. Returns whether the
+    /// profile knew the item there.
+    pub(in crate::users) fn remove_entry(&mut self, item: &str, kind: EventKind) -> bool {
+        let part = match profile_section(kind) {
+            ProfileSection::Excluded => return false,
+            ProfileSection::Explicit => &mut self.row.explicit,
+            ProfileSection::Behavior => &mut self.row.behaviour,
+        };
+        let before = part.len() + self.row.older.len();
+        part.retain(|entry| entry.item != item);
+        self.row.older.retain(|older| older != item);
+        let was_known = part.len() + self.row.older.len() < before;
+        self.changed |= was_known;
+        was_known
+    }
+
+    pub(in crate::users) fn remove_follow(&mut self, item: &str) {
+        self.changed = true;
+        self.row.follows.retain(|follow| follow.item != item);
     }
 
     /// Adds an event to the profile.
@@ -43,8 +71,10 @@ impl ProfileBuilder {
             weight: event.weight(),
             at_ms: event.at.0,
             kind: event.kind.as_str().to_owned(),
+            ..Interaction::default()
         };
         match part.iter_mut().find(|old| old.item == new.item) {
+            Some(old) if self.keeps_kinds => merge_with_kinds(old, new, event.kind),
             Some(old) => merge_interaction(old, new, profile_section(event.kind)),
             None => part.push(new),
         }
@@ -115,6 +145,26 @@ fn encoded_id_len(item: &str) -> usize {
     item.len() + 3
 }
 
+/// Returns the time of an entry's last purchase.
+pub(in crate::users) fn last_purchase_ms(entry: &Interaction) -> Option<i64> {
+    (entry.kind == EventKind::Purchase.as_str()).then(|| entry.bought_ms.unwrap_or(entry.at_ms))
+}
+
+/// Merges as [`merge_interaction`] does, and keeps what that drops: the other kinds, and the times of purchases.
+fn merge_with_kinds(old: &mut Interaction, new: Interaction, kind: EventKind) {
+    let kinds = old
+        .kind
+        .parse()
+        .into_iter()
+        .fold(EventKindSet(old.other_kinds).with(kind), EventKindSet::with);
+    let purchases = [last_purchase_ms(old), last_purchase_ms(&new)];
+    let is_bought_again = old.is_bought_again || matches!(purchases, [Some(a), Some(b)] if a != b);
+    merge_interaction(old, new, profile_section(kind));
+    old.other_kinds = kinds.0 & !EventKindSet::from_iter(old.kind.parse()).0;
+    old.bought_ms = purchases.into_iter().flatten().max().filter(|at| *at != old.at_ms);
+    old.is_bought_again = is_bought_again;
+}
+
 /// Merges two interactions with one item. The newest opinion replaces an older one. Of two observations, the
 /// stronger stays, with the newest time. So a view does not take back a purchase. In both cases the order of
 /// arrival does not matter.
@@ -173,6 +223,7 @@ mod tests {
             log_id: None,
             position: None,
             order: None,
+            undo: None,
         }
     }
 

@@ -22,6 +22,7 @@ mod anonymous_events;
 mod erasure;
 mod log_versions;
 mod properties;
+mod undo;
 
 fn consent(consent: Consent) -> ConsentPatch {
     ConsentPatch { consent: Some(consent), ..ConsentPatch::default() }

@@ -3,10 +3,10 @@
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceError, SourceScore};
 
-use super::evidence::Evidence;
+use crate::recommend::evidence::Evidence;
 
 /// One list of the domain's trends.
-pub(super) struct TrendSource<'a> {
+pub(in crate::recommend) struct TrendSource<'a> {
     name: &'static str,
     evidence: &'a Evidence<'a>,
     /// The factor of all scores.
@@ -14,10 +14,13 @@ pub(super) struct TrendSource<'a> {
 }
 
 impl<'a> TrendSource<'a> {
-    pub(super) const RISING: &'static str = "rising";
-    pub(super) const NEW: &'static str = "new";
+    pub(in crate::recommend) const RISING: &'static str = "rising";
+    pub(in crate::recommend) const NEW: &'static str = "new";
 
-    pub(super) fn build_both(evidence: &'a Evidence<'a>, trend_share: f32) -> [Self; 2] {
+    pub(in crate::recommend) fn build_both(
+        evidence: &'a Evidence<'a>,
+        trend_share: f32,
+    ) -> [Self; 2] {
         [(Self::RISING, trend_share), (Self::NEW, 1.0)].map(|(name, share)| Self {
             name,
             evidence,

@@ -1,5 +1,19 @@
-//! The candidate sources that do not read a user's interactions: popularity, categories, declared interests and
-//! the editors' choice.
+//! The candidate sources that fit no seeds. This file has those that every slate asks: popularity, categories, declared
+//! interests and the editors' choice.
+
+mod again;
+mod boosts;
+mod following;
+mod kinship;
+mod query;
+mod trending;
+
+pub(super) use again::AgainSource;
+pub(super) use boosts::BoostSource;
+pub(super) use following::FollowedSource;
+pub(super) use kinship::{KindSource, RowKinship};
+pub(super) use query::QuerySource;
+pub(super) use trending::TrendSource;
 
 use std::collections::BTreeSet;
 
@@ -10,15 +24,31 @@ use bailiwick_core::ranking::{
 };
 
 use super::history::InterestProfile;
-use crate::catalog::CatalogView;
+use crate::catalog::{CatalogView, PassingRows};
 
 /// The number of newest items among which declared creators and languages are looked for.
 const INTEREST_ITEMS_MAX: usize = 10_000;
+
+/// The time to sort one row by its date, in steps of a walk through all rows in that order.
+const SORT_COST: usize = 10;
 
 type CandidateResult = Result<Vec<(RowId, SourceScore)>, SourceError>;
 
 fn signal_set(signals: &[Signal]) -> SignalSet {
     signals.iter().copied().collect()
+}
+
+fn to_source_score(
+    source: &'static str,
+    signal: Option<Signal>,
+    score: f32,
+) -> Option<SourceScore> {
+    (score > 0.0).then_some(SourceScore { source, signal, score, explanation_item: None })
+}
+
+/// Returns the rows to which a source gives a score, each with it.
+fn score_rows(source: &dyn CandidateSource, rows: impl Iterator<Item = RowId>) -> CandidateResult {
+    Ok(rows.filter_map(|row| Some((row, source.score(row)?))).collect())
 }
 
 /// Scores rows by their rank: 1, 1/2, 1/3 ...
@@ -215,21 +245,57 @@ impl CandidateSource for InterestSource<'_> {
 /// The editors' choice, then the newest items. This source needs no user data.
 pub(super) struct EditorialSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
-    /// The only rows that can pass the filters, if they are few.
-    pub(super) allowed_rows: Option<&'a [RowId]>,
+    pub(super) passing: Option<&'a PassingRows>,
 }
 
 impl EditorialSource<'_> {
     pub(super) const NAME: &'static str = "editorial";
     /// The name for the items that no editor chose.
     pub(super) const REST: &'static str = "catalog";
+}
 
-    /// Returns the rows that can pass the filters, the latest publication first.
-    fn newest_rows(&self) -> Box<dyn Iterator<Item = RowId> + '_> {
-        let Some(rows) = self.allowed_rows else { return Box::new(self.catalog.newest_rows()) };
-        let mut rows = rows.to_vec();
-        self.catalog.sort_newest_first(&mut rows);
-        Box::new(rows.into_iter())
+/// Returns the passing rows, the latest publication first. The caller takes about `wanted` of them.
+fn newest_passing<'a>(
+    catalog: &'a CatalogView<'a>,
+    passing: Option<&'a PassingRows>,
+    wanted: usize,
+) -> Box<dyn Iterator<Item = RowId> + 'a> {
+    let Some(passing) = passing else { return Box::new(catalog.newest_rows()) };
+    let walked = (wanted * catalog.len() / passing.count().max(1)).min(catalog.len());
+    if passing.count() * SORT_COST > walked {
+        return Box::new(catalog.newest_rows().filter(|row| passing.contains(*row)));
+    }
+    let mut rows = Vec::from_iter(passing.iter());
+    catalog.sort_newest_first(&mut rows);
+    Box::new(rows.into_iter())
+}
+
+/// The whole catalog by its dates, for the row `new`.
+pub(super) struct LatestSource<'a> {
+    pub(super) catalog: &'a CatalogView<'a>,
+    pub(super) passing: Option<&'a PassingRows>,
+}
+
+impl LatestSource<'_> {
+    pub(super) const NAME: &'static str = "latest";
+}
+
+impl CandidateSource for LatestSource<'_> {
+    fn name(&self) -> &'static str {
+        Self::NAME
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        SignalSet::default()
+    }
+
+    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        let rows = self
+            .catalog
+            .latest_rows()
+            .filter(|row| self.passing.is_none_or(|rows| rows.contains(*row)));
+        let rows = rows.take(self.passing.map_or(usize::MAX, PassingRows::count));
+        Ok(score_by_rank(Self::NAME, Some(Signal::Catalog), filter.select(rows), wanted))
     }
 }
 
@@ -250,7 +316,7 @@ impl CandidateSource for EditorialSource<'_> {
         let ranked = |row: &RowId| {
             self.catalog.metadata(*row).is_some_and(|metadata| metadata.editorial_rank.is_some())
         };
-        let newest = self.newest_rows().filter(|row| !ranked(row));
+        let newest = newest_passing(self.catalog, self.passing, wanted).filter(|row| !ranked(row));
         let rows = filter.select(self.catalog.editorial_rows().chain(newest));
         let mut found = score_by_rank(Self::NAME, None, rows, wanted);
         found

@@ -1,16 +1,21 @@
-//! Items that share a creator, a category, a year or words of their titles. This needs no users, so it finds an item
+//! Items that share a creator, a category, a year or words of their texts. This needs no users, so it finds an item
 //! from the moment of its upload, and items that are too rare for the other lists.
 //!
 //! The similarity of two items is the sum over their shared features, divided by the root of each one's number of
 //! features. A feature counts by its squared inverse document frequency.
 
+mod features;
+mod kinds;
+mod query;
+
+pub use kinds::ItemKinds;
+
 use std::collections::{BTreeMap, HashMap};
 
+use self::features::{ItemFeatures, TextFeature};
 use super::scores::NeighborScores;
-use crate::ids::UnixMillis;
 use crate::learning::scoring::{select_best, select_shown};
 use crate::ranking::ItemMetadata;
-use crate::rng::{CounterRng, hash_text};
 
 /// A feature of more items is common. It adds to scores, but its items are not gone through.
 const FEATURE_ITEMS_MAX: usize = 500;
@@ -20,58 +25,6 @@ const COMMON_ITEMS_MAX: usize = 2000;
 const HISTORY_ITEMS_MAX: usize = 100;
 /// The least similarity that scores 1. Items that share only what nearly all items have stay far below it.
 const SIMILARITY_MIN: f32 = 0.3;
-/// A shared creator counts as much as this many words.
-const CREATOR_WEIGHT: f32 = 2.0;
-
-/// The hash of a feature. Its lowest two bits are its kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct TextFeature(u64);
-
-impl TextFeature {
-    const CREATOR: u64 = 0;
-    const CATEGORY: u64 = 1;
-    const YEAR: u64 = 2;
-    const WORD: u64 = 3;
-
-    fn new(kind: u64, text: &str) -> Self {
-        Self(hash_text(text) << 2 | kind)
-    }
-
-    fn weight(self) -> f32 {
-        if self.0 & 3 == Self::CREATOR { CREATOR_WEIGHT } else { 1.0 }
-    }
-}
-
-/// The features of one item.
-#[derive(Debug, Clone, Default, PartialEq)]
-struct ItemFeatures {
-    /// The features, ascending.
-    features: Box<[TextFeature]>,
-    /// The factor of the item's similarities.
-    scale: f32,
-}
-
-impl ItemFeatures {
-    fn from_metadata(item: &ItemMetadata) -> Self {
-        let creator = item.creator.iter().map(|name| (TextFeature::CREATOR, name.to_lowercase()));
-        let categories = item.category.iter().map(|name| (TextFeature::CATEGORY, name.clone()));
-        let day = item.published.and_then(UnixMillis::utc_date);
-        let year = day.map(|day| (TextFeature::YEAR, day.year().to_string()));
-        let words = item.title_words().into_iter().map(|word| (TextFeature::WORD, word));
-        let texts = creator.chain(categories).chain(year).chain(words);
-        let mut features: Vec<_> =
-            texts.map(|(kind, text)| TextFeature::new(kind, &text)).collect();
-        features.sort_unstable();
-        features.dedup();
-        // Many items are equally similar. A trace of chance orders them, and not their numbers.
-        let chance = 1.0 + 1e-3 * CounterRng::new(item.id.stable_hash()).draw_centered_f32(0);
-        Self { scale: chance / (features.len().max(1) as f32).sqrt(), features: features.into() }
-    }
-
-    fn has(&self, feature: TextFeature) -> bool {
-        self.features.binary_search(&feature).is_ok()
-    }
-}
 
 /// An inverted index of the texts of numbered items.
 #[derive(Debug, Clone, Default)]
@@ -84,6 +37,9 @@ pub struct TextIndex {
 }
 
 impl TextIndex {
+    /// The attributes that count among an item's texts.
+    pub const ATTRIBUTES: [&'static str; 2] = [features::TYPE, features::TAGS];
+
     /// Adds the next items, in the order of their numbers. `None` stands for an item that the catalog no longer has.
     #[must_use]
     pub fn with_items<'a>(
@@ -112,20 +68,27 @@ impl TextIndex {
             let items = self.items_by_feature.entry(*feature).or_default();
             items.insert(items.partition_point(|other| *other < item), item);
         }
-        self.described_count += usize::from(!new.features.is_empty());
-        self.described_count -= usize::from(!old.features.is_empty());
+        self.described_count += usize::from(new.list_weighted().next().is_some());
+        self.described_count -= usize::from(old.list_weighted().next().is_some());
         *old = new;
     }
 
     /// Returns whether an item shares a feature with another one.
     #[must_use]
     pub fn has_kin(&self, item: u32) -> bool {
-        let mut features = self.items.get(item as usize).into_iter().flat_map(|own| &own.features);
+        let mut features =
+            self.items.get(item as usize).into_iter().flat_map(ItemFeatures::list_weighted);
         features.any(|feature| self.items_of(*feature).len() > 1)
     }
 
     fn items_of(&self, feature: TextFeature) -> &[u32] {
         self.items_by_feature.get(&feature).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the inverse document frequency of a feature. It is above 0.
+    fn rarity(&self, feature: TextFeature) -> f32 {
+        let items = self.items_of(feature).len();
+        ((self.described_count.max(items) + 1) as f32 / items as f32).ln().max(f32::EPSILON)
     }
 
     /// Scores items by a weighted history, newest first. It finds the `wanted` best items that `shown` accepts. The best
@@ -161,7 +124,7 @@ impl TextIndex {
         for &(by, weight) in taken {
             let Some(own) = self.items.get(by as usize) else { continue };
             let share = weight * own.scale;
-            for feature in &own.features {
+            for feature in own.list_weighted() {
                 let (sum, largest) = sums.entry(*feature).or_insert((0.0, (share, by)));
                 *sum += share;
                 if share > largest.0 {
@@ -170,8 +133,7 @@ impl TextIndex {
             }
         }
         let weigh = |(feature, (sum, (_, by))): (TextFeature, (f32, (f32, u32)))| {
-            let items = self.items_of(feature).len();
-            let rarity = ((self.described_count + 1) as f32 / items as f32).ln();
+            let (items, rarity) = (self.items_of(feature).len(), self.rarity(feature));
             let weight = sum * feature.weight() * rarity * rarity;
             (items > 1).then_some(FeatureShare { feature, weight, by })
         };
@@ -301,6 +263,35 @@ mod tests {
         index.set_item(3, Some(&book("Dune", "Ann Lee", "maps")));
         assert_eq!(find_kin(&index, 0, 2), [3, 2]);
         assert!(index.has_kin(3) && !index.has_kin(1));
+    }
+
+    fn outdoor_shop(category: fn(&str) -> String) -> TextIndex {
+        let titles =
+            ["Cove Tent, green", "Cove Stove", "Ridge Tent 2", "Light Gas Stove", "Light Tent"];
+        let item = |title: &str| {
+            book(title, "Acme", &category(if title.contains("Tent") { "tents" } else { "stoves" }))
+        };
+        TextIndex::default().with_items(titles.map(item).iter().map(Some))
+    }
+
+    #[test]
+    fn a_tent_s_kind_is_told_by_its_category_or_else_by_its_title() {
+        for category in [|own: &str| own.to_owned(), |_: &str| "camping".to_owned()] {
+            let index = outdoor_shop(category);
+            let kinds = index.find_kinds([(0, 1.0)]);
+            let is_tent = [1, 2, 3, 4].map(|item| kinds.kinship(item) > 0.5);
+            assert_eq!(is_tent, [false, true, false, true]);
+        }
+    }
+
+    #[test]
+    fn a_query_finds_plurals_and_short_words_and_prefers_all_its_words() {
+        let index = outdoor_shop(|_| "camping".to_owned());
+        let find = |query| {
+            let found = index.score_query(query, |_| true).top_items(5, |_| true);
+            Vec::from_iter(found.into_iter().map(|(item, _)| item))
+        };
+        assert_eq!((find("light TENTS")[0], find("gas"), find("kayak")), (4, vec![3], vec![]));
     }
 
     #[test]

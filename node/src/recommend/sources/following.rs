@@ -12,17 +12,17 @@ use bailiwick_core::ranking::{
 use crate::catalog::CatalogView;
 
 /// The newest items of followed creators, as many as fit into the slate.
-pub(super) struct FollowedSource {
+pub(in crate::recommend) struct FollowedSource {
     rows: Vec<RowId>,
 }
 
 impl FollowedSource {
-    pub(super) const NAME: &'static str = "followed";
+    pub(in crate::recommend) const NAME: &'static str = "followed";
     /// Half of this weight exceeds all contextual sources together. So only the packs' minimums displace such an item.
-    pub(super) const WEIGHT: f32 = 4.0;
+    pub(in crate::recommend) const WEIGHT: f32 = 4.0;
 
     /// Returns the source, if it has an item. A follow names an item and means its creator, or the item if it has none.
-    pub(super) fn from_follows(
+    pub(in crate::recommend) fn from_follows(
         catalog: &CatalogView<'_>,
         follows: &[RowId],
         filters: &[Box<dyn CandidateFilter>],
@@ -51,7 +51,7 @@ impl FollowedSource {
     }
 
     /// Lets nothing but their dates order the followed items of a slate.
-    pub(super) fn order_slate(items: &mut [ScoredItem]) {
+    pub(in crate::recommend) fn order_slate(items: &mut [ScoredItem]) {
         for item in items.iter_mut() {
             if let Some(own) =
                 item.contributions.iter().find(|(score, _)| score.source == Self::NAME).cloned()

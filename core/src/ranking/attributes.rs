@@ -1,0 +1,143 @@
+//! The attributes of items, and the filter on them. Category, creator and language count as attributes here.
+
+use std::borrow::Cow;
+
+use super::{CandidateFilter, ItemMetadata, RowId};
+
+/// The value of an attribute.
+#[derive(Debug, Clone, PartialEq)]
+pub enum AttributeValue {
+    /// A text.
+    Text(String),
+    /// A finite number.
+    Number(f64),
+    /// A list of texts.
+    Texts(Vec<String>),
+}
+
+/// The value of an attribute or of a field, as a filter reads it.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum AttributeRef<'a> {
+    /// A text.
+    Text(&'a String),
+    /// A finite number.
+    Number(f64),
+    /// A list of texts.
+    Texts(&'a [String]),
+}
+
+impl AttributeValue {
+    /// Borrows the value.
+    #[must_use]
+    pub fn borrowed(&self) -> AttributeRef<'_> {
+        match self {
+            Self::Text(text) => AttributeRef::Text(text),
+            Self::Number(number) => AttributeRef::Number(*number),
+            Self::Texts(texts) => AttributeRef::Texts(texts),
+        }
+    }
+}
+
+impl<'a> AttributeRef<'a> {
+    /// Returns the number that ranges compare. The text `19.90` has one, and `19,90 €` has none.
+    #[must_use]
+    pub fn to_number(self) -> Option<f64> {
+        match self {
+            Self::Text(text) => text.trim().parse().ok().filter(|number: &f64| number.is_finite()),
+            Self::Number(number) => Some(number),
+            Self::Texts(_) => None,
+        }
+    }
+
+    /// Returns the texts that `any`, `all` and `not` compare. The number 42 has the text `42`.
+    pub fn texts(self) -> impl Iterator<Item = Cow<'a, str>> {
+        let (texts, number) = match self {
+            Self::Text(text) => (std::slice::from_ref(text), None),
+            Self::Number(number) => (&[][..], Some(number.to_string().into())),
+            Self::Texts(texts) => (texts, None),
+        };
+        texts.iter().map(|text| Cow::Borrowed(text.as_str())).chain(number)
+    }
+}
+
+impl ItemMetadata {
+    /// The fields that filters read like attributes.
+    pub const FIELD_NAMES: [&'static str; 3] = ["category", "creator", "language"];
+
+    /// Returns the value that a filter reads under a name. A field comes before an attribute of its name.
+    #[must_use]
+    pub fn find_value(&self, name: &str) -> Option<AttributeRef<'_>> {
+        match name {
+            "category" => Some(AttributeRef::Texts(&self.category)),
+            "creator" => self.creator.as_ref().map(AttributeRef::Text),
+            "language" => self.language.as_ref().map(AttributeRef::Text),
+            _ => self.find_attribute(name),
+        }
+    }
+
+    /// Returns the value of an attribute.
+    #[must_use]
+    pub fn find_attribute(&self, name: &str) -> Option<AttributeRef<'_>> {
+        let place = self.attributes.binary_search_by(|(own, _)| own.as_str().cmp(name)).ok()?;
+        self.attributes.get(place).map(|(_, value)| value.borrowed())
+    }
+
+    /// Returns all values that filters read, each with its name.
+    pub fn list_values(&self) -> impl Iterator<Item = (&str, AttributeRef<'_>)> {
+        let names = self.attributes.iter().map(|(name, _)| name.as_str());
+        let names = names.filter(|name| !Self::FIELD_NAMES.contains(name)).chain(Self::FIELD_NAMES);
+        names.filter_map(|name| Some((name, self.find_value(name)?)))
+    }
+}
+
+/// The condition on one attribute. An item without the attribute passes only `not`.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct AttributeCondition {
+    /// The attribute.
+    pub name: String,
+    /// The least and the greatest number that pass.
+    pub range: Option<[f64; 2]>,
+    /// Texts of which the item needs one, unless there are none.
+    pub any: Vec<String>,
+    /// Texts of which the item needs each.
+    pub all: Vec<String>,
+    /// Texts of which the item may have none.
+    pub not: Vec<String>,
+}
+
+impl AttributeCondition {
+    /// Creates the condition that an attribute has one of these texts.
+    #[must_use]
+    pub fn from_any(name: &str, any: Vec<String>) -> Self {
+        Self { name: name.to_owned(), any, ..Self::default() }
+    }
+
+    fn accepts(&self, item: &ItemMetadata) -> bool {
+        let value = item.find_value(&self.name);
+        let has = |text: &String| value.is_some_and(|value| value.texts().any(|own| own == *text));
+        let is_within = |[min, max]: [f64; 2]| {
+            value.and_then(AttributeRef::to_number).is_some_and(|own| (min..=max).contains(&own))
+        };
+        self.range.is_none_or(is_within)
+            && (self.any.is_empty() || self.any.iter().any(has))
+            && self.all.iter().all(has)
+            && !self.not.iter().any(has)
+    }
+}
+
+/// Keeps the items that meet all conditions.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct AttributeFilter {
+    /// The conditions.
+    pub conditions: Vec<AttributeCondition>,
+}
+
+impl CandidateFilter for AttributeFilter {
+    fn name(&self) -> &'static str {
+        "wanted"
+    }
+
+    fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
+        self.conditions.iter().all(|condition| condition.accepts(item))
+    }
+}

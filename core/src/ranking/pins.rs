@@ -1,0 +1,77 @@
+//! Pins: items that the operator puts at fixed places of a slate. Filters and the packs' minimums beat them.
+
+use super::{ItemLookup, RankingRequest, RowId, SourceScore, UnmetConstraint};
+
+/// An item with its place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PinnedRow {
+    /// The item.
+    pub row: RowId,
+    /// The place, from 0. Of two pins with one place, the earlier gets it.
+    pub place: usize,
+}
+
+impl PinnedRow {
+    /// The name of pins among sources and weights.
+    pub const NAME: &'static str = "pin";
+
+    /// Returns the score entry that marks an item as pinned. It adds nothing to the item's score.
+    pub(super) fn source_score() -> SourceScore {
+        SourceScore { source: Self::NAME, signal: None, score: 0.0, explanation_item: None }
+    }
+}
+
+/// Puts the pins that `keep` accepts into a slate, and returns their rows.
+pub(super) fn place_pins(
+    request: &RankingRequest,
+    catalog: &dyn ItemLookup,
+    keep: &dyn Fn(RowId) -> bool,
+    rows: &mut Vec<RowId>,
+) -> Vec<RowId> {
+    let mut pins = request.pins.clone();
+    pins.retain(|pin| pin.place < request.limit && keep(pin.row));
+    pins.sort_by_key(|pin| pin.place);
+    let mut placed: Vec<PinnedRow> = Vec::new();
+    for pin in pins {
+        let is_placed = |row: &RowId| placed.iter().any(|earlier| earlier.row == *row);
+        if !is_placed(&pin.row) && admit_row(request, catalog, pin.row, is_placed, rows) {
+            placed.push(pin);
+        }
+    }
+    rows.retain(|row| placed.iter().all(|pin| pin.row != *row));
+    let mut free = 0;
+    for pin in &placed {
+        let place = pin.place.max(free).min(rows.len());
+        rows.insert(place, pin.row);
+        free = place + 1;
+    }
+    placed.into_iter().map(|pin| pin.row).collect()
+}
+
+/// Makes `row` a member of the slate. In a full slate it replaces the last item that the minimums can spare.
+fn admit_row(
+    request: &RankingRequest,
+    catalog: &dyn ItemLookup,
+    row: RowId,
+    is_placed: impl Fn(&RowId) -> bool,
+    rows: &mut Vec<RowId>,
+) -> bool {
+    if rows.contains(&row) {
+        return true;
+    }
+    let shortfall = |rows: &[RowId]| {
+        let gap = |unmet| match unmet {
+            UnmetConstraint::Diversity { wanted, reached }
+            | UnmetConstraint::Origin { wanted, reached, .. } => wanted - reached,
+        };
+        request.constraints.find_unmet(catalog, rows).into_iter().map(gap).sum::<f32>()
+    };
+    let spare = rows.iter().rev().filter(|other| !is_placed(other)).map(Some);
+    let spare = (rows.len() < request.limit).then_some(None).into_iter().chain(spare);
+    let replace = |spare: Option<&RowId>| {
+        Vec::from_iter(rows.iter().filter(|other| Some(*other) != spare).copied().chain([row]))
+    };
+    let before = shortfall(rows);
+    let found = spare.map(replace).find(|tried| shortfall(tried) <= before);
+    found.map(|found| *rows = found).is_some()
+}

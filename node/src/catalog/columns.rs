@@ -1,0 +1,214 @@
+//! The attributes of all items as columns, which turn a filter into a bitmap of rows.
+//!
+//! The columns stand beside the vector indexes, and not in their frozen files. So one bitmap serves the model's index,
+//! the items' index and every list, and a new price rebuilds nothing.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+
+use bailiwick_core::ranking::{
+    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemMetadata, RowId,
+};
+use parking_lot::Mutex;
+use roaring::{MultiOps as _, RoaringBitmap};
+
+/// The most filters whose bitmaps are kept. Each change of an item checks it against all of them.
+const KEPT_FILTERS_MAX: usize = 64;
+const BLOCK_ROWS: usize = 64;
+
+/// The available rows that pass a filter.
+#[derive(Clone)]
+pub struct PassingRows(pub Arc<RoaringBitmap>);
+
+impl PassingRows {
+    /// Returns the number of rows.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.0.len() as usize
+    }
+
+    /// Returns whether a row passes.
+    #[must_use]
+    pub fn contains(&self, row: RowId) -> bool {
+        self.0.contains(row)
+    }
+
+    /// Returns the rows, ascending.
+    pub fn iter(&self) -> impl Iterator<Item = RowId> {
+        self.0.iter()
+    }
+}
+
+impl FromIterator<RowId> for PassingRows {
+    fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
+        Self(Arc::new(rows.into_iter().collect()))
+    }
+}
+
+impl CandidateFilter for PassingRows {
+    fn name(&self) -> &'static str {
+        "wanted"
+    }
+
+    fn is_allowed(&self, row: RowId, _: &ItemMetadata) -> bool {
+        self.contains(row)
+    }
+}
+
+/// The numbers of items behind one attribute.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AttributeCounts {
+    /// The items that have the attribute.
+    pub items: usize,
+    /// Those of them whose value is a number.
+    pub numbers: usize,
+}
+
+#[derive(Default)]
+struct Column {
+    rows_by_text: HashMap<Box<str>, RoaringBitmap>,
+    /// The numbers of 64 rows a block. A row without one has NaN. An attribute of few items needs few blocks.
+    number_blocks: BTreeMap<usize, Box<[f64; BLOCK_ROWS]>>,
+    counts: AttributeCounts,
+}
+
+impl Column {
+    fn add_value(&mut self, row: RowId, value: AttributeRef<'_>) {
+        self.counts.items += 1;
+        for text in value.texts() {
+            self.rows_by_text.entry(text.into()).or_default().insert(row);
+        }
+        if let Some(number) = value.to_number() {
+            self.counts.numbers += 1;
+            self.set_number(row, number);
+        }
+    }
+
+    fn remove_value(&mut self, row: RowId, value: AttributeRef<'_>) {
+        self.counts.items -= 1;
+        for text in value.texts() {
+            let rows = self.rows_by_text.get_mut(&*text);
+            if rows.is_some_and(|rows| rows.remove(row) && rows.is_empty()) {
+                self.rows_by_text.remove(&*text);
+            }
+        }
+        if value.to_number().is_some() {
+            self.counts.numbers -= 1;
+            self.set_number(row, f64::NAN);
+        }
+    }
+
+    fn set_number(&mut self, row: RowId, number: f64) {
+        let block = self.number_blocks.entry(row as usize / BLOCK_ROWS);
+        let block = block.or_insert_with(|| Box::new([f64::NAN; BLOCK_ROWS]));
+        block.get_mut(row as usize % BLOCK_ROWS).into_iter().for_each(|own| *own = number);
+    }
+
+    fn find_any(&self, texts: &[String]) -> RoaringBitmap {
+        texts.iter().filter_map(|text| self.rows_by_text.get(text.as_str())).union()
+    }
+
+    fn find_range(&self, [min, max]: [f64; 2]) -> RoaringBitmap {
+        let mut bytes = Vec::new();
+        for (number, block) in &self.number_blocks {
+            let bits = (0..)
+                .zip(&**block)
+                .map(|(bit, own)| u64::from((min <= *own) & (*own <= max)) << bit);
+            bytes.resize(number * BLOCK_ROWS / 8, 0);
+            bytes.extend(bits.fold(0, |word, bit| word | bit).to_le_bytes());
+        }
+        RoaringBitmap::from_lsb0_bytes(0, &bytes)
+    }
+
+    fn retain_passing(&self, condition: &AttributeCondition, rows: &mut RoaringBitmap) {
+        if !condition.any.is_empty() {
+            *rows &= self.find_any(&condition.any);
+        }
+        condition.all.chunks(1).for_each(|text| *rows &= self.find_any(text));
+        *rows -= self.find_any(&condition.not);
+        if let Some(range) = condition.range.filter(|_| !rows.is_empty()) {
+            *rows &= self.find_range(range);
+        }
+    }
+}
+
+/// All columns, and the bitmaps of the filters that were used last.
+#[derive(Default)]
+pub(super) struct ItemColumns {
+    columns: BTreeMap<String, Column>,
+    available: RoaringBitmap,
+    kept_filters: Mutex<VecDeque<(AttributeFilter, PassingRows)>>,
+}
+
+impl ItemColumns {
+    /// Replaces the values of a row. `None` stands for no item.
+    pub(super) fn update_row(
+        &mut self,
+        row: RowId,
+        old: Option<&ItemMetadata>,
+        new: Option<&ItemMetadata>,
+    ) {
+        for (name, value) in list_differences(old, new) {
+            let Some(column) = self.columns.get_mut(name) else { continue };
+            column.remove_value(row, value);
+            if column.counts.items == 0 {
+                self.columns.remove(name);
+            }
+        }
+        for (name, value) in list_differences(new, old) {
+            self.columns.entry(name.to_owned()).or_default().add_value(row, value);
+        }
+        let available = new.filter(|item| item.available);
+        set_row(&mut self.available, row, available.is_some());
+        for (filter, passing) in self.kept_filters.get_mut() {
+            let passes = available.is_some_and(|item| filter.is_allowed(row, item));
+            set_row(Arc::make_mut(&mut passing.0), row, passes);
+        }
+    }
+
+    pub(super) fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
+        let take_kept = || {
+            let mut kept = self.kept_filters.lock();
+            let place = kept.iter().position(|(own, _)| *own == filter)?;
+            let found = kept.remove(place)?;
+            kept.push_front(found);
+            kept.front().map(|(_, passing)| passing.clone())
+        };
+        if let Some(passing) = take_kept() {
+            return passing;
+        }
+        let (mut rows, none) = (self.available.clone(), Column::default());
+        for condition in &filter.conditions {
+            self.columns.get(&condition.name).unwrap_or(&none).retain_passing(condition, &mut rows);
+        }
+        let (passing, mut kept) = (PassingRows(Arc::new(rows)), self.kept_filters.lock());
+        kept.push_front((filter, passing.clone()));
+        kept.truncate(KEPT_FILTERS_MAX);
+        passing
+    }
+
+    pub(super) fn count_values(&self, name: &str) -> AttributeCounts {
+        self.columns.get(name).map(|column| column.counts).unwrap_or_default()
+    }
+
+    pub(super) fn list_names(&self) -> impl Iterator<Item = &str> {
+        self.columns.keys().map(String::as_str)
+    }
+}
+
+/// Returns the values of `item` that `other` does not have.
+fn list_differences<'a>(
+    item: Option<&'a ItemMetadata>,
+    other: Option<&'a ItemMetadata>,
+) -> impl Iterator<Item = (&'a str, AttributeRef<'a>)> {
+    let values = item.into_iter().flat_map(ItemMetadata::list_values);
+    values
+        .filter(move |(name, value)| other.and_then(|other| other.find_value(name)) != Some(*value))
+}
+
+fn set_row(rows: &mut RoaringBitmap, row: RowId, is_member: bool) {
+    match is_member {
+        true => rows.insert(row),
+        false => rows.remove(row),
+    };
+}

@@ -1,0 +1,267 @@
+//! The commands that change items: put, patch, hide and delete. They keep each SKU under one item.
+
+use bailiwick_core::limits;
+use bailiwick_proto::store::{
+    CatalogOutcome, HideItem, ItemPatch, ItemRefusal, ItemRow, SkuOwnerRow, StoredSku,
+};
+use bailiwick_raft::store::machine::StateView;
+use prost::Message as _;
+
+use super::machine::{put_space, read_dimensions};
+use super::rows::{FORMAT, drop_null_attributes, item_key, row_to_metadata, sku_key};
+use super::skus::is_in_stock;
+
+/// The refusal of a change whose item does not exist.
+pub const NO_SUCH_ITEM: &str = "there is no such item";
+
+fn read_item(id: &str, view: &StateView<'_>) -> Option<ItemRow> {
+    ItemRow::decode(view.get(&item_key(id))?).ok()
+}
+
+fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
+    SkuOwnerRow::decode(view.get(&sku_key(sku))?).ok().map(|row| row.item)
+}
+
+fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
+    if item.format > FORMAT {
+        return Err(format!("format {} is newer than {FORMAT}", item.format));
+    }
+    row_to_metadata(item).ok_or("the item is not well-formed")?;
+    if item.vector.iter().any(|x| !x.is_finite()) {
+        return Err("the vector holds a value that is not finite".into());
+    }
+    let found = u32::try_from(item.vector.len()).unwrap_or(u32::MAX);
+    match dimensions {
+        _ if item.skus.len() > limits::SKUS_MAX => Err(format!(
+            "the item has {} SKUs, at most {} are allowed",
+            item.skus.len(),
+            limits::SKUS_MAX
+        )),
+        _ if item.attributes.len() + item.typed_attributes.len() > limits::ATTRIBUTES_MAX => {
+            Err(format!("the item has more than {} attributes", limits::ATTRIBUTES_MAX))
+        }
+        Some(wanted) if found != 0 && found != wanted => Err(format!(
+            "the vector has {found} dimensions, the catalog's have {wanted}; \
+             to change to this length, send PUT /v1/vectors with {{\"dimensions\": {found}}}"
+        )),
+        _ if item.encoded_len() > limits::VALUE_BYTES_MAX => Err(format!(
+            "the item has {} bytes, at most {} fit",
+            item.encoded_len(),
+            limits::VALUE_BYTES_MAX
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), String> {
+    if let Some(owner) = is_new.then(|| find_owner(&item.item, view)).flatten() {
+        return Err(format!(
+            "the id is a SKU of `{owner}`; change it with PATCH, or delete it first"
+        ));
+    }
+    for StoredSku { sku, .. } in item.skus.iter().filter(|own| own.sku != item.item) {
+        match find_owner(sku, view) {
+            Some(owner) if owner != item.item => {
+                return Err(format!(
+                    "skus has `{sku}`, which belongs to `{owner}`; delete it there first"
+                ));
+            }
+            None if view.get(&item_key(sku)).is_some() => {
+                return Err(format!(
+                    "skus has `{sku}`, which is an item of its own; delete that first"
+                ));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Stores an item in place of `old`. An unchanged vector may have the length of an earlier vector space. Returns
+/// whether the item lost a limit.
+fn store_item(
+    item: &ItemRow,
+    old: Option<&ItemRow>,
+    has_new_vector: bool,
+    view: &mut StateView<'_>,
+) -> Result<bool, String> {
+    let dimensions = has_new_vector.then(|| read_dimensions(view));
+    check_item(item, dimensions.flatten())?;
+    let old_skus = old.map_or(&[][..], |old| &old.skus);
+    let has_new_skus =
+        !item.skus.iter().map(|own| &own.sku).eq(old_skus.iter().map(|own| &own.sku));
+    if has_new_skus || old.is_none() {
+        check_skus(item, old.is_none(), view)?;
+    }
+    if dimensions == Some(None) && !item.vector.is_empty() {
+        put_space(u32::try_from(item.vector.len()).unwrap_or_default(), view)?;
+    }
+    view.put(&item_key(&item.item), item.encode_to_vec()).map_err(|refusal| refusal.to_string())?;
+    if has_new_skus {
+        old_skus.iter().for_each(|own| view.delete(&sku_key(&own.sku)));
+        let owner = SkuOwnerRow { format: FORMAT, item: item.item.clone() }.encode_to_vec();
+        for own in &item.skus {
+            view.put(&sku_key(&own.sku), owner.clone()).map_err(|refusal| refusal.to_string())?;
+        }
+    }
+    Ok(old.is_some_and(|old| has_lost_limit(old, item)))
+}
+
+/// Counts one item of a command. `result` says whether it lost a limit.
+fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, String>) {
+    match result {
+        Ok(has_lost_limit) => {
+            outcome.changed += 1;
+            outcome.lost_limits.extend(has_lost_limit.then_some(position));
+        }
+        Err(error) => outcome.refusals.push(ItemRefusal { position, error }),
+    }
+}
+
+/// Stores items. From log version 7 on, a new item gets the time `added_ms`, and any other keeps its own.
+pub(super) fn put_items(
+    items: Vec<ItemRow>,
+    added_ms: Option<i64>,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
+    let mut outcome = CatalogOutcome::default();
+    for (position, item) in (0..).zip(items) {
+        let old = read_item(&item.item, view);
+        let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
+        let item = ItemRow { added_ms, ..item };
+        let result = store_item(&item, old.as_ref(), true, view);
+        add_result(&mut outcome, position, result);
+    }
+    outcome
+}
+
+fn has_lost_limit(old: &ItemRow, new: &ItemRow) -> bool {
+    new.min_age < old.min_age
+        || (new.expires_ms == 0 && old.expires_ms != 0)
+        || old.barred_in.iter().any(|place| !new.barred_in.contains(place))
+        || old.sensitive.iter().any(|name| !new.sensitive.contains(name))
+}
+
+pub(super) fn patch_items(
+    patches: Vec<ItemPatch>,
+    now_ms: i64,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
+    let mut outcome = CatalogOutcome::default();
+    for (position, patch) in (0..).zip(patches) {
+        add_result(&mut outcome, position, patch_item(patch, now_ms, view));
+    }
+    outcome
+}
+
+fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result<bool, String> {
+    let ItemPatch { values, fields, create } = patch;
+    let values = values.ok_or("the change has no values")?;
+    let old =
+        read_item(&values.item, view).or_else(|| read_item(&find_owner(&values.item, view)?, view));
+    let new = || ItemRow {
+        format: FORMAT,
+        item: values.item.clone(),
+        added_ms: now_ms,
+        ..Default::default()
+    };
+    let mut item = old.clone().or_else(|| create.then(new)).ok_or(NO_SUCH_ITEM)?;
+    let has_field = |name: &str| fields.iter().any(|field| field == name);
+    let is_sku = item.item != values.item;
+    if is_sku {
+        let other = fields.iter().map(String::as_str).find(|field| *field != "available");
+        if let Some(field) =
+            other.or(values.skus.first().map(|_| "sku_details")).filter(|_| !create)
+        {
+            return Err(format!("a SKU has no `{field}`; change its item `{}`", item.item));
+        }
+        let mut attributes = values.typed_attributes;
+        attributes.extend(values.attributes.into_iter().map(|(name, text)| (name, text.into())));
+        let available = has_field("available").then_some(!values.hidden);
+        merge_sku(&mut item, StoredSku { sku: values.item, available, attributes });
+    } else {
+        merge_values(&mut item, values, &fields);
+    }
+    drop_null_attributes(&mut item);
+    match old.as_ref() == Some(&item) {
+        true => Ok(false),
+        false => store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view),
+    }
+}
+
+fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
+    use std::mem::take;
+    for field in fields {
+        match field.as_str() {
+            "available" => set_availability(item, !values.hidden),
+            "title" => item.title = take(&mut values.title),
+            "description" => item.description = take(&mut values.description),
+            "category" => item.category = take(&mut values.category),
+            "language" => item.language = take(&mut values.language),
+            "creator" => item.creator = take(&mut values.creator),
+            "origin" => item.origin = take(&mut values.origin),
+            "published_at" => item.published_ms = values.published_ms,
+            "expires_at" => item.expires_ms = values.expires_ms,
+            "min_age" => item.min_age = values.min_age,
+            "barred_in" => item.barred_in = take(&mut values.barred_in),
+            "sensitive" => item.sensitive = take(&mut values.sensitive),
+            "vector" => item.vector = take(&mut values.vector),
+            "editorial_rank" => item.editorial_rank = values.editorial_rank,
+            "skus" => item.skus.retain(|own| values.skus.iter().any(|kept| kept.sku == own.sku)),
+            _ => {}
+        }
+    }
+    // The values of SKUs would hide the item's new one.
+    for name in values.attributes.keys().chain(values.typed_attributes.keys()) {
+        item.attributes.remove(name);
+        item.typed_attributes.remove(name);
+        item.skus.iter_mut().for_each(|sku| _ = sku.attributes.remove(name));
+    }
+    item.attributes.append(&mut values.attributes);
+    item.typed_attributes.append(&mut values.typed_attributes);
+    values.skus.into_iter().for_each(|sku| merge_sku(item, sku));
+}
+
+/// Hides or shows an item. To show one whose SKUs are all sold out puts them in stock.
+fn set_availability(item: &mut ItemRow, is_available: bool) {
+    item.hidden = !is_available;
+    if is_available && !item.skus.iter().any(is_in_stock) {
+        item.skus.iter_mut().for_each(|sku| sku.available = None);
+    }
+}
+
+fn merge_sku(item: &mut ItemRow, mut change: StoredSku) {
+    match item.skus.iter_mut().find(|own| own.sku == change.sku) {
+        Some(own) => {
+            own.available = change.available.or(own.available);
+            own.attributes.append(&mut change.attributes);
+        }
+        None => item.skus.push(change),
+    }
+}
+
+/// Applies the only change that a log before version 8 has.
+pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
+    let is_put = read_item(&hide.item, view).is_some_and(|old| {
+        store_item(&ItemRow { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view).is_ok()
+    });
+    CatalogOutcome { changed: is_put.into(), ..CatalogOutcome::default() }
+}
+
+/// Deletes an item with its SKUs, or one SKU. An item that loses its last SKU is hidden.
+pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome {
+    let is_deleted = if view.get(&item_key(id)).is_some() {
+        let skus = read_item(id, view).unwrap_or_default().skus;
+        skus.iter().for_each(|own| view.delete(&sku_key(&own.sku)));
+        view.delete(&item_key(id));
+        true
+    } else {
+        find_owner(id, view).and_then(|owner| read_item(&owner, view)).is_some_and(|old| {
+            let mut item = old.clone();
+            item.skus.retain(|own| own.sku != id);
+            item.hidden |= item.skus.is_empty();
+            store_item(&item, Some(&old), false, view).is_ok()
+        })
+    };
+    CatalogOutcome { changed: is_deleted.into(), ..CatalogOutcome::default() }
+}

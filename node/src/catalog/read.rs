@@ -1,0 +1,62 @@
+//! Reads of the catalog's stored rows in their public form.
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::limits::BODY_BYTES_MAX;
+use bailiwick_proto::store::{ItemRow, NamedRowRow, SkuOwnerRow};
+use bailiwick_proto::v1;
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::machine::StateReader;
+use prost::Message;
+
+use super::rows::{item_key, named_row_key, row_to_item, sku_key};
+
+const ITEMS_PER_PAGE_MAX: usize = 1000;
+
+fn read_row<M: Message + Default>(
+    reader: &StateReader,
+    key: &[u8],
+) -> Result<Option<M>, StoreError> {
+    Ok(reader.get(key)?.and_then(|value| M::decode(value).ok()))
+}
+
+/// Reads an item by its id, or by one of its SKUs.
+///
+/// # Errors
+/// A [`StoreError`] if the rows can't be read.
+pub fn read_item(reader: &StateReader, id: &ItemId) -> Result<Option<v1::Item>, StoreError> {
+    let owner = read_row::<SkuOwnerRow>(reader, &sku_key(id.as_str()))?;
+    let id = owner.as_ref().map_or(id.as_str(), |owner| &owner.item);
+    Ok(read_row(reader, &item_key(id))?.map(row_to_item))
+}
+
+/// Reads the next items in the order of their ids, without their vectors.
+pub(crate) fn list_items(
+    reader: &StateReader,
+    after: &str,
+) -> Result<v1::ListItemsResponse, StoreError> {
+    let rows = reader.scan_prefix(&item_key(""), Some(&item_key(after)), ITEMS_PER_PAGE_MAX)?;
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for row in rows.iter().filter_map(|row| ItemRow::decode(row.value.clone()).ok()) {
+        let item = v1::Item { vector: Vec::new(), ..row_to_item(row) };
+        bytes += item.encoded_len();
+        items.push(item);
+        if bytes > BODY_BYTES_MAX {
+            break;
+        }
+    }
+    let has_more = rows.len() == ITEMS_PER_PAGE_MAX || items.len() < rows.len();
+    let next = items.last().filter(|_| has_more).map(|last| last.item.clone());
+    Ok(v1::ListItemsResponse { items, next })
+}
+
+pub(crate) fn read_named_row(
+    reader: &StateReader,
+    name: &str,
+) -> Result<Option<v1::Row>, StoreError> {
+    Ok(read_row::<NamedRowRow>(reader, &named_row_key(name))?.and_then(|row| row.definition))
+}
+
+pub(crate) fn list_named_rows(reader: &StateReader) -> Result<Vec<v1::Row>, StoreError> {
+    let rows = reader.scan_prefix(&named_row_key(""), None, usize::MAX)?;
+    Ok(rows.into_iter().filter_map(|row| NamedRowRow::decode(row.value).ok()?.definition).collect())
+}

@@ -1,0 +1,95 @@
+//! The order of the row `new`. An item without a date of publication counts from its first upload.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ranking::{ItemMetadata, RowId};
+
+use super::inner::DatedRow;
+
+/// Uploads that follow each other within this time belong together.
+const UPLOAD_GAP_MS: i64 = 10_000;
+
+/// The times of uploads, and the rows that have no other date.
+#[derive(Default)]
+pub(super) struct UploadTimes {
+    item_counts: BTreeMap<UnixMillis, usize>,
+    undated_rows: BTreeSet<DatedRow>,
+}
+
+fn date_by_upload(item: &ItemMetadata, row: RowId) -> DatedRow {
+    (Reverse(item.added.unwrap_or_default()), item.id.stable_hash(), row)
+}
+
+impl UploadTimes {
+    pub(super) fn add_item(&mut self, row: RowId, item: &ItemMetadata) {
+        *self.item_counts.entry(item.added.unwrap_or_default()).or_default() += 1;
+        if item.published.is_none() {
+            self.undated_rows.insert(date_by_upload(item, row));
+        }
+    }
+
+    pub(super) fn remove_item(&mut self, row: RowId, item: &ItemMetadata) {
+        let added = item.added.unwrap_or_default();
+        match self.item_counts.get_mut(&added) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = self.item_counts.remove(&added),
+        }
+        self.undated_rows.remove(&date_by_upload(item, row));
+    }
+
+    /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
+    pub(super) fn filled_at(&self) -> UnixMillis {
+        let mut times = self.item_counts.keys().copied();
+        let first = times.next().unwrap_or_default();
+        let extend = |end: UnixMillis, next| {
+            if next <= end.plus_ms(UPLOAD_GAP_MS) { Ok(next) } else { Err(end) }
+        };
+        times.try_fold(first, extend).unwrap_or_else(|end| end)
+    }
+
+    /// Returns all rows, the latest first. `published` is the order by publication, where undated rows have the time 0.
+    pub(super) fn merge_with<'a>(
+        &'a self,
+        published: &'a BTreeSet<DatedRow>,
+    ) -> impl Iterator<Item = RowId> + 'a {
+        let first_of = |time| (Reverse(time), 0, 0);
+        let dated = published
+            .range(..first_of(UnixMillis(0)))
+            .chain(published.range(first_of(UnixMillis(-1))..));
+        let filled = first_of(self.filled_at());
+        let (mut dated, mut later) =
+            (dated.peekable(), self.undated_rows.range(..filled).peekable());
+        let merged = std::iter::from_fn(move || {
+            later
+                .next_if(|own| dated.peek().is_none_or(|other| own < other))
+                .or_else(|| dated.next())
+        });
+        merged.chain(self.undated_rows.range(filled..)).map(|(.., row)| *row)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::inner::date_row;
+
+    #[test]
+    fn the_first_uploads_make_no_item_new() {
+        let (mut uploads, mut published) = (UploadTimes::default(), BTreeSet::new());
+        let times =
+            [(None, 1000), (Some(-5), 9000), (None, 18_000), (None, 60_000), (Some(70_000), 9000)];
+        for (row, (publication, added)) in (0..).zip(times) {
+            let item = ItemMetadata {
+                published: publication.map(UnixMillis),
+                added: Some(UnixMillis(added)),
+                ..ItemMetadata::new("a".parse().unwrap())
+            };
+            uploads.add_item(row, &item);
+            published.insert(date_row(&item, row));
+        }
+        assert_eq!(uploads.filled_at(), UnixMillis(18_000));
+        assert_eq!(Vec::from_iter(uploads.merge_with(&published)), [4, 3, 1, 2, 0]);
+    }
+}

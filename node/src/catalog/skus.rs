@@ -1,0 +1,68 @@
+//! The effect of an item's SKUs on the item: whether it is available, and the attributes that filters read.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::ranking::{AttributeRef, AttributeValue};
+use bailiwick_proto::store::{ItemRow, StoredSku};
+use bailiwick_proto::validate::normalize_text;
+
+pub(super) fn is_in_stock(sku: &StoredSku) -> bool {
+    sku.available != Some(false)
+}
+
+/// Returns whether an item may be shown. One with SKUs needs one of them in stock.
+pub(super) fn is_available(row: &ItemRow) -> bool {
+    !row.hidden && (row.skus.is_empty() || row.skus.iter().any(is_in_stock))
+}
+
+/// Returns the attributes that hold for an item, sorted by name. Where SKUs in stock have their own values, the item
+/// has all of these, or the lowest if they are numbers. So a filter on sizes skips a size that is sold out.
+pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)> {
+    let texts = row.attributes.iter().map(|(name, text)| (name, AttributeRef::Text(text)));
+    let typed =
+        row.typed_attributes.iter().filter_map(|(name, value)| Some((name, value.borrowed()?)));
+    let own: BTreeMap<_, _> = texts.chain(typed).collect();
+    let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
+    let mut names =
+        Vec::from_iter(own.keys().copied().chain(in_stock().flat_map(|sku| sku.attributes.keys())));
+    names.sort_unstable();
+    names.dedup();
+    let combine = |name: &String| {
+        let fallback = own.get(name).copied();
+        let values = in_stock()
+            .filter_map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
+        let mut values = Vec::from_iter(values);
+        values.dedup();
+        let value = match values.as_slice() {
+            [] => normalize_value(fallback?),
+            [only] => normalize_value(*only),
+            several => combine_values(several),
+        };
+        Some((name.clone(), value))
+    };
+    names.into_iter().filter_map(combine).collect()
+}
+
+fn normalize_value(value: AttributeRef<'_>) -> AttributeValue {
+    match value {
+        AttributeRef::Text(text) => AttributeValue::Text(normalize_text(text.clone())),
+        AttributeRef::Number(number) => AttributeValue::Number(number),
+        AttributeRef::Texts(texts) => {
+            AttributeValue::Texts(texts.iter().cloned().map(normalize_text).collect())
+        }
+    }
+}
+
+fn combine_values(values: &[AttributeRef<'_>]) -> AttributeValue {
+    let lower = |lowest: f64, value: &AttributeRef<'_>| match value {
+        AttributeRef::Number(number) => Some(lowest.min(*number)),
+        _ => None,
+    };
+    if let Some(lowest) = values.iter().try_fold(f64::MAX, lower) {
+        return AttributeValue::Number(lowest);
+    }
+    let mut seen = std::collections::BTreeSet::new();
+    let texts =
+        values.iter().flat_map(|value| value.texts()).filter(|text| seen.insert(text.clone()));
+    AttributeValue::Texts(texts.map(|text| normalize_text(text.into_owned())).collect())
+}

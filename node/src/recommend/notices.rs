@@ -1,0 +1,116 @@
+//! The faults of a request that only the catalog shows. One that would make the list meaningless is an error. Any other
+//! is a notice in the answer.
+
+use bailiwick_core::policy::Signal;
+use bailiwick_core::ranking::{ItemMetadata, RankingResult};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1;
+use bailiwick_proto::validate::{RecommendQuery, RowKind};
+
+use super::RecommendationInput;
+use super::row::{RequestedRow, can_show_history, find_definition, leading_signal};
+use super::sources::QuerySource;
+use crate::catalog::CatalogView;
+
+/// The most names of attributes that an error lists.
+const LISTED_NAMES_MAX: usize = 30;
+
+/// Checks that the row and the filtered attributes of a query exist.
+///
+/// # Errors
+/// A [`Failure`] that names the field.
+pub fn check_against_catalog(
+    query: &RecommendQuery,
+    catalog: &CatalogView<'_>,
+) -> Result<(), Failure> {
+    let Some(row) = find_definition(query, catalog) else {
+        let allowed =
+            query.row.parse::<RowKind>().err().map(|error| error.allowed).unwrap_or_default();
+        let words =
+            format!("row is `{}`, allowed: {allowed}, or a name from PUT /v1/rows", query.row);
+        return Err(Failure::invalid_field("row", words));
+    };
+    let needs_item = matches!(row.kind, RowKind::Similar | RowKind::Together | RowKind::Related);
+    if needs_item && query.item.is_none() && query.items.is_empty() {
+        let words = format!("the row `{}` needs context.item", query.row);
+        return Err(Failure::invalid_field("context.item", words));
+    }
+    let mut names = query.filter.attributes.iter().map(|condition| &condition.name);
+    let Some(name) = names.find(|name| is_unknown(name, catalog)) else { return Ok(()) };
+    let known = Vec::from_iter(catalog.attribute_names().take(LISTED_NAMES_MAX)).join(", ");
+    let words = format!("no item has the attribute `{name}`; the catalog has: {known}");
+    Err(Failure::invalid_field(format!("filter.attributes.{name}"), words))
+}
+
+fn is_unknown(name: &str, catalog: &CatalogView<'_>) -> bool {
+    !ItemMetadata::FIELD_NAMES.contains(&name) && catalog.count_values(name).items == 0
+}
+
+/// Returns the ways in which a slate is not what its request asked for.
+#[must_use]
+pub fn list_notices(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    ranking: &RankingResult,
+) -> Vec<v1::Notice> {
+    let (query, row) = (request.query, RequestedRow::resolve(request, catalog));
+    let granted = request.decision.variant.required_signals();
+    let mut notices = Vec::new();
+    let mut add = |key: &str, text: String| notices.push(v1::Notice { key: key.into(), text });
+    let is_missing = |signal: &Signal| match signal {
+        Signal::Behavior => !can_show_history(request),
+        _ => !granted.contains(*signal),
+    };
+    let wanted = leading_signal(row.definition.kind)
+        .into_iter()
+        .chain(query.words.as_ref().map(|_| Signal::Context));
+    if let Some(signal) = wanted.into_iter().find(is_missing) {
+        add(
+            "signal_missing",
+            format!(
+                "the signal `{signal}` may not be used here, so this is the best list without it"
+            ),
+        );
+    }
+    for (field, ids) in [
+        ("context.item", query.item.as_slice()),
+        ("context.items", &query.items),
+        ("candidates", query.candidates.as_deref().unwrap_or_default()),
+    ] {
+        let unknown = ids.iter().filter(|id| catalog.find_row(id).is_none()).count();
+        if unknown > 0 {
+            add(
+                "unknown_items",
+                format!("{unknown} of {} ids in {field} are not in the catalog", ids.len()),
+            );
+        }
+    }
+    let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
+    if query.words.is_some()
+        && granted.contains(Signal::Context)
+        && !scores.any(|(score, _)| score.source == QuerySource::NAME)
+    {
+        add("no_match", "no item of this list has a word of context.query".into());
+    }
+    let conditions = || query.filter.attributes.iter().chain(&row.definition.filter.conditions);
+    let included = query.include.iter().filter(|name| *name != "description");
+    for name in
+        included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name, catalog))
+    {
+        add("unknown_attribute", format!("no item has the attribute `{name}`"));
+    }
+    for name in conditions().filter(|own| own.range.is_some()).map(|own| &own.name) {
+        let counts = catalog.count_values(name);
+        if counts.items > counts.numbers {
+            let texts = counts.items - counts.numbers;
+            add(
+                "not_a_number",
+                format!(
+                    "`{name}` is no number in {texts} of {} items, and those pass no range",
+                    counts.items
+                ),
+            );
+        }
+    }
+    notices
+}

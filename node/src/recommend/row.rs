@@ -1,0 +1,149 @@
+//! The row that a request asks for, as far as the decision allows it.
+
+use std::borrow::Cow;
+
+use bailiwick_core::policy::Signal;
+use bailiwick_core::ranking::{Blend, Blends, Occasion, PinnedRow};
+use bailiwick_proto::validate::{
+    EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowSchedule,
+};
+
+use super::{HistoryDisclosure, RecommendationInput};
+use crate::catalog::CatalogView;
+
+/// The events that keep an item out of a slate.
+#[derive(Clone, Copy)]
+pub(super) enum HiddenEvents {
+    All,
+    Kinds(EventKindSet),
+}
+
+/// A row with its definition.
+pub(super) struct RequestedRow<'a> {
+    pub(super) definition: Cow<'a, NamedRow>,
+    /// The kind that is served. It is `for_you` if the signal of the row's own kind is not granted.
+    pub(super) kind: RowKind,
+    /// The boosts that hold now.
+    pub(super) boosts: Vec<&'a RowBoost>,
+}
+
+/// Returns the definition of the row that a query names.
+pub(super) fn find_definition<'a>(
+    query: &RecommendQuery,
+    catalog: &'a CatalogView<'_>,
+) -> Option<Cow<'a, NamedRow>> {
+    let built_in =
+        query.row.parse().map(|kind| Cow::Owned(NamedRow { kind, ..NamedRow::default() }));
+    built_in.ok().or_else(|| catalog.named_rows().get(&query.row).map(Cow::Borrowed))
+}
+
+/// Returns the signal that leads a row. `new` needs none, and the variant's name says what leads `for_you`.
+pub(super) fn leading_signal(kind: RowKind) -> Option<Signal> {
+    match kind {
+        RowKind::Similar | RowKind::Together | RowKind::Related | RowKind::Cart => {
+            Some(Signal::Context)
+        }
+        RowKind::Popular | RowKind::Trending => Some(Signal::Aggregate),
+        RowKind::Again => Some(Signal::Behavior),
+        RowKind::ForYou | RowKind::New => None,
+    }
+}
+
+/// Returns whether a slate may consist of the user's own items. Abroad, such a slate would be the history itself.
+pub(super) fn can_show_history(request: &RecommendationInput<'_>) -> bool {
+    request.decision.variant.required_signals().contains(Signal::Behavior)
+        && request.disclosure == HistoryDisclosure::Named
+}
+
+impl<'a> RequestedRow<'a> {
+    /// A row that was deleted a moment ago counts as `for_you`.
+    pub(super) fn resolve(request: &RecommendationInput<'_>, catalog: &'a CatalogView<'_>) -> Self {
+        let definition = find_definition(request.query, catalog).unwrap_or_default();
+        let granted = request.decision.variant.required_signals();
+        let is_granted = match definition.kind {
+            RowKind::Again => {
+                can_show_history(request)
+                    || (granted.contains(Signal::Session) && !request.query.session.is_empty())
+            }
+            kind => leading_signal(kind).is_none_or(|signal| granted.contains(signal)),
+        };
+        let boosts = match definition {
+            Cow::Borrowed(row) => {
+                row.boosts.iter().filter(|boost| holds(&boost.schedule, request)).collect()
+            }
+            Cow::Owned(_) => Vec::new(),
+        };
+        Self {
+            kind: if is_granted { definition.kind } else { RowKind::ForYou },
+            definition,
+            boosts,
+        }
+    }
+
+    pub(super) fn hidden_events(&self, query: &RecommendQuery) -> HiddenEvents {
+        let none = EventKindSet::default();
+        match (query.hide.or(self.definition.hide), self.definition.kind) {
+            (Some(kinds), _) => HiddenEvents::Kinds(kinds),
+            (None, kind) if kind == RowKind::Again || query.candidates.is_some() => {
+                HiddenEvents::Kinds(none)
+            }
+            (None, RowKind::ForYou) => HiddenEvents::All,
+            (None, _) => HiddenEvents::Kinds(none.with(EventKind::Purchase)),
+        }
+    }
+
+    /// Returns whether the row is ranked by one count or date, so that the user's taste has no say.
+    pub(super) fn is_plain(kind: RowKind) -> bool {
+        matches!(kind, RowKind::Popular | RowKind::Trending | RowKind::New | RowKind::Again)
+    }
+
+    /// Returns whether a random new item would belong in the slate.
+    pub(super) fn is_explorable(&self, request: &RecommendationInput<'_>) -> bool {
+        matches!(self.kind, RowKind::ForYou | RowKind::Related)
+            && request.query.candidates.is_none()
+            && request.query.words.is_none()
+    }
+
+    /// Returns the pins that hold now. Their places count through all pages.
+    pub(super) fn list_pins(
+        &self,
+        request: &RecommendationInput<'_>,
+        catalog: &CatalogView<'_>,
+    ) -> Vec<PinnedRow> {
+        let pins = self.definition.pins.iter().filter(|pin| holds(&pin.schedule, request));
+        pins.filter_map(|pin| {
+            Some(PinnedRow {
+                row: catalog.find_row(&pin.item)?,
+                place: pin.place.saturating_sub(request.shown.len()),
+            })
+        })
+        .collect()
+    }
+
+    /// Replaces the learned weights of the leading occasion. They find the next item, and most rows ask for another.
+    pub(super) fn choose_blends(&self, leading: Occasion, mut learned: Blends) -> Blends {
+        // model, vectors, together, texts, recent texts, next, adjacent, orders, popular, rising, new
+        let weights = match (self.kind, leading) {
+            (RowKind::Similar, Occasion::InView) => {
+                [0.1, 0.3, 0.0, 0.0, 0.1, 0.0, 0.08, 0.0, 0.002, 0.001, 0.001]
+            }
+            (RowKind::Together | RowKind::Cart, Occasion::InView) => {
+                [0.02, 0.005, 0.0, 0.0, 0.005, 0.04, 0.12, 0.5, 0.002, 0.001, 0.001]
+            }
+            (RowKind::Popular, _) => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 1.0, 0.0, 0.0],
+            (RowKind::Trending, _) => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.002, 1.0, 0.0],
+            (RowKind::New | RowKind::Again, _) => Default::default(),
+            _ => return learned,
+        };
+        learned
+            .0
+            .get_mut(leading as usize)
+            .into_iter()
+            .for_each(|blend| *blend = Blend { weights, ..*blend });
+        learned
+    }
+}
+
+fn holds(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {
+    schedule.holds_at(request.now, request.query.local_hour)
+}

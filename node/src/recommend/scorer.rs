@@ -1,0 +1,125 @@
+//! The weight of each source in one ranking.
+
+use bailiwick_core::ranking::{
+    Blend, BlendPart, Blends, Candidate, CandidateScorer, LinearScorer, Occasion, RankingParameter,
+    RowId, SourceScore,
+};
+use bailiwick_proto::validate::RowKind;
+
+use super::plan::RankingPlan;
+use super::row::RequestedRow;
+use super::sources::{
+    AgainSource, BoostSource, CategorySource, EditorialSource, FollowedSource, InterestSource,
+    KindSource, LatestSource, PopularSource, QuerySource, TrendSource,
+};
+
+/// The weight of a guest's whole blend. Declared interests and the category in view outweigh it.
+const GUEST_SHARE: f32 = 0.2;
+/// The weight below which a source is minor, beside seeds whose stale items count in full.
+const MINOR_WEIGHT_MAX: f32 = 0.25;
+
+impl RankingPlan<'_> {
+    pub(super) fn build_scorer(&self, blends: &Blends) -> BlendScorer<'_> {
+        let (blend, is_guest) = (blends.get(self.occasion()), self.occasion() == Occasion::Guest);
+        let weigh = |part| blend.weight(part) * if is_guest { GUEST_SHARE } else { 1.0 };
+        let parameter =
+            |source, weight, description| RankingParameter { source, description, weight };
+        let fits = self
+            .list_fits()
+            .map(|(kind, _)| parameter(kind.name, self.weigh_fit(kind, blends), kind.description));
+        let kinds = self.kinship.as_ref().map(|_| match self.row_kind {
+            RowKind::Similar => parameter(KindSource::SAME, 1.0, "the kind of the item in view"),
+            _ => parameter(KindSource::COMPLETING, 0.6, "the kinds that people here buy with it"),
+        });
+        let fits: Vec<_> = fits.chain(kinds).filter(|fit| fit.weight > 0.0).collect();
+        let editors = match RequestedRow::is_plain(self.row_kind) {
+            true => 2e-6,
+            false if is_guest => 0.02,
+            false => 0.001,
+        };
+        let again = AgainSource::NAMES.into_iter().zip([
+            "what you viewed",
+            "what you buy repeatedly",
+            "what you left in the cart",
+        ]);
+        let again = again.map(|(name, description)| parameter(name, GUEST_SHARE, description));
+        let others = [
+            parameter(PopularSource::NAME, weigh(BlendPart::Popular), "popularity here"),
+            parameter(EditorialSource::REST, 1e-6, "the rest of the catalog, newest first"),
+            parameter(
+                TrendSource::RISING,
+                weigh(BlendPart::Rising),
+                "what many people here take now",
+            ),
+            parameter(TrendSource::NEW, weigh(BlendPart::New), "new items"),
+            parameter(EditorialSource::NAME, editors, "the editors' choice"),
+            parameter(InterestSource::NAME, 0.35, "your declared interests"),
+            parameter(CategorySource::NAME, 0.3, "the category in view"),
+            parameter(FollowedSource::NAME, FollowedSource::WEIGHT, "the sources that you follow"),
+            parameter(LatestSource::NAME, GUEST_SHARE, "the date of each item"),
+            parameter(QuerySource::NAME, QuerySource::WEIGHT, "the words of your search"),
+            parameter(
+                BoostSource::NAME,
+                BoostSource::sum_weights(self.boosts),
+                "the operator's boosts",
+            ),
+        ];
+        BlendScorer {
+            plan: self,
+            blend,
+            fit_count: fits.len(),
+            parameters: fits.into_iter().chain(others).chain(again).collect(),
+        }
+    }
+}
+
+/// Adds the weighted scores of the sources. The fits of a stale item count less.
+pub(super) struct BlendScorer<'a> {
+    plan: &'a RankingPlan<'a>,
+    blend: Blend,
+    /// The weights, those of the fits first.
+    parameters: Vec<RankingParameter>,
+    fit_count: usize,
+}
+
+impl BlendScorer<'_> {
+    fn fit_factor(&self, row: RowId) -> f32 {
+        if self.fit_count == 0 {
+            return 1.0;
+        }
+        let by_kind = self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.fit_factor(row));
+        by_kind * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
+    }
+
+    fn weigh(&self, score: &SourceScore, fit_factor: f32) -> f32 {
+        let found =
+            self.parameters.iter().enumerate().find(|(_, known)| known.source == score.source);
+        found.map_or(0.0, |(place, known)| {
+            known.weight * score.score * if place < self.fit_count { fit_factor } else { 1.0 }
+        })
+    }
+}
+
+impl CandidateScorer for BlendScorer<'_> {
+    fn contribution(&self, row: RowId, source_score: &SourceScore) -> f32 {
+        self.weigh(source_score, self.fit_factor(row))
+    }
+
+    fn score(&self, candidate: &Candidate) -> f32 {
+        let fit_factor = self.fit_factor(candidate.row);
+        candidate.source_scores.iter().map(|score| self.weigh(score, fit_factor)).sum()
+    }
+
+    fn is_minor(&self, source: &str) -> bool {
+        let weight = self
+            .parameters
+            .iter()
+            .find(|known| known.source == source)
+            .map_or(0.0, |known| known.weight);
+        weight < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { GUEST_SHARE }
+    }
+
+    fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {
+        LinearScorer::new(self.parameters.clone()).main_parameters(used)
+    }
+}

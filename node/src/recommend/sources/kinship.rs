@@ -1,0 +1,136 @@
+//! Alternatives and complements. Alternatives are of the seed's own kind. Complements are of the kinds that people buy
+//! with it.
+//!
+//! Few pairs of single items pass the floor. But the pairs of all tents together show that a tent needs a sleeping bag,
+//! so any sleeping bag completes a tent that nobody has bought yet.
+
+use bailiwick_core::learning::{ItemKinds, NeighborScores};
+use bailiwick_core::policy::{Signal, SignalSet};
+use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_proto::validate::RowKind;
+
+use super::{CandidateResult, score_rows, signal_set, to_source_score};
+use crate::recommend::evidence::Evidence;
+use crate::recommend::seeds::SeedItems;
+
+/// The items of the seeds' kinds whose orders count too, their least kinship, and the weight of each.
+const KIN_MAX: usize = 60;
+const KINSHIP_MIN: f32 = 0.6;
+const KIN_WEIGHT: f32 = 0.3;
+/// The most items bought with them whose kinds count.
+const COMPLEMENTS_MAX: usize = 16;
+/// The share of its fits that an item loses in the wrong row. A second novel may go with a first, but a cart with a
+/// sleeping bag needs no other.
+const BOUGHT_WITH_LOSS: f32 = 0.8;
+const SAME_KIND_LOSS: f32 = 0.6;
+const KIND_IN_CART_LOSS: f32 = 0.9;
+
+/// The kinds behind a row `similar`, `together` or `cart`.
+pub(in crate::recommend) struct RowKinship<'a> {
+    evidence: &'a Evidence<'a>,
+    row_kind: RowKind,
+    own: ItemKinds<'a>,
+    complements: ItemKinds<'a>,
+    /// The scores of the items that people buy with the seeds, by the numbers of the lists.
+    bought_with: Option<NeighborScores>,
+}
+
+impl<'a> RowKinship<'a> {
+    pub(in crate::recommend) fn new(
+        row_kind: RowKind,
+        evidence: &'a Evidence<'a>,
+        seeds: &SeedItems,
+    ) -> Self {
+        let texts = evidence.catalog.texts();
+        let (own, complements) = (texts.find_kinds(seeds.weighted_rows()), texts.find_kinds([]));
+        let mut kinship = Self { evidence, row_kind, own, complements, bought_with: None };
+        let Some(served) = evidence.lists else { return kinship };
+        let users_min = served.lists.pair_users_min(evidence.floor);
+        let has_orders = |row| {
+            let number = served.row_to_number(row);
+            number.is_some_and(|item| {
+                served.lists.orders.supported_neighbors(item, users_min).next().is_some()
+            })
+        };
+        let kin = if row_kind == RowKind::Similar {
+            Vec::new()
+        } else {
+            kinship.own.top_items(KIN_MAX, has_orders)
+        };
+        let kin = kin
+            .into_iter()
+            .filter(|(_, own)| *own >= KINSHIP_MIN)
+            .map(|(row, _)| (row, KIN_WEIGHT));
+        let buyers = seeds
+            .weighted_rows()
+            .chain(kin)
+            .filter_map(|(row, weight)| Some((served.row_to_number(row)?, weight)));
+        let scores =
+            NeighborScores::from_history(&served.lists.orders, buyers, users_min, |_| true);
+        if row_kind != RowKind::Similar {
+            let best = scores.top_items(COMPLEMENTS_MAX, |_| true).into_iter();
+            kinship.complements = texts.find_kinds(
+                best.filter_map(|(item, score)| Some((served.number_to_row(item)?, score))),
+            );
+        }
+        Self { bought_with: Some(scores), ..kinship }
+    }
+
+    /// Returns the factor of an item's fits. It is small for an item that belongs in the other row.
+    pub(in crate::recommend) fn fit_factor(&self, row: RowId) -> f32 {
+        let bought_with =
+            || Some(self.bought_with.as_ref()?.score(self.evidence.lists?.row_to_number(row)?));
+        1.0 - match self.row_kind {
+            RowKind::Similar => {
+                BOUGHT_WITH_LOSS
+                    * bought_with().unwrap_or_default().sqrt()
+                    * (1.0 - self.own.kinship(row))
+            }
+            RowKind::Cart => KIND_IN_CART_LOSS * self.own.kinship(row),
+            _ => SAME_KIND_LOSS * self.own.kinship(row),
+        }
+    }
+}
+
+/// The items of the kinds that a row wants.
+pub(in crate::recommend) struct KindSource<'a> {
+    name: &'static str,
+    kinds: &'a ItemKinds<'a>,
+}
+
+impl<'a> KindSource<'a> {
+    pub(in crate::recommend) const SAME: &'static str = "same_kind";
+    pub(in crate::recommend) const COMPLETING: &'static str = "completes";
+
+    pub(in crate::recommend) fn new(kinship: &'a RowKinship<'a>) -> Self {
+        match kinship.row_kind {
+            RowKind::Similar => Self { name: Self::SAME, kinds: &kinship.own },
+            _ => Self { name: Self::COMPLETING, kinds: &kinship.complements },
+        }
+    }
+}
+
+impl CandidateSource for KindSource<'_> {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        signal_set(&[Signal::Context, Signal::Aggregate])
+    }
+
+    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        score_rows(
+            self,
+            self.kinds.top_items(wanted, |row| filter.allows(row)).into_iter().map(|(row, _)| row),
+        )
+    }
+
+    fn score(&self, row: RowId) -> Option<SourceScore> {
+        to_source_score(self.name, Some(Signal::Context), self.kinds.kinship(row))
+    }
+
+    fn explanation_item(&self, row: RowId) -> Option<RowId> {
+        self.kinds.find_nearest(row).filter(|_| self.name == Self::SAME).map(|(seed, _)| seed)
+    }
+}

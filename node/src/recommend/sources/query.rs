@@ -1,0 +1,46 @@
+//! The items that the words of `context.query` name.
+
+use std::cell::OnceCell;
+
+use bailiwick_core::learning::{NeighborScores, TextIndex};
+use bailiwick_core::policy::{Signal, SignalSet};
+use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+
+use super::{CandidateResult, score_rows, signal_set, to_source_score};
+
+/// The search for one query.
+pub(in crate::recommend) struct QuerySource<'a> {
+    texts: &'a TextIndex,
+    words: &'a str,
+    scores: OnceCell<NeighborScores>,
+}
+
+impl<'a> QuerySource<'a> {
+    pub(in crate::recommend) const NAME: &'static str = "query";
+    /// An item with one of three words still beats the best fit to a profile.
+    pub(in crate::recommend) const WEIGHT: f32 = 6.0;
+
+    pub(in crate::recommend) fn new(texts: &'a TextIndex, words: &'a str) -> Self {
+        Self { texts, words, scores: OnceCell::new() }
+    }
+}
+
+impl CandidateSource for QuerySource<'_> {
+    fn name(&self) -> &'static str {
+        Self::NAME
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        signal_set(&[Signal::Context])
+    }
+
+    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        let shown = |row| filter.allows(row);
+        let scores = self.scores.get_or_init(|| self.texts.score_query(self.words, shown));
+        score_rows(self, scores.top_items(wanted, shown).into_iter().map(|(row, _)| row))
+    }
+
+    fn score(&self, row: RowId) -> Option<SourceScore> {
+        to_source_score(Self::NAME, Some(Signal::Context), self.scores.get()?.score(row))
+    }
+}

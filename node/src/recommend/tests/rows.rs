@@ -1,0 +1,196 @@
+//! Tests of what a request and an operator can ask of a row.
+
+use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::catalog_command::Change;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::catalog::FORMAT;
+use crate::catalog::testing::CatalogReplica;
+use crate::crypto::SecretKey;
+use crate::recommend::{PageKey, check_against_catalog, list_notices};
+
+/// Returns a café whose row `menu` has a definition.
+fn cafe(mut definition: Value) -> CatalogReplica {
+    let mut replica = CatalogReplica::new();
+    let dishes = [
+        json!({"item": "toast", "title": "Buttered toast", "category": ["breakfast"], "published_at": "1970-01-01T00:00:00.1Z"}),
+        json!({"item": "eggs", "title": "Fried eggs", "category": ["breakfast"], "description": "Two, on toast"}),
+        json!({"item": "soup", "title": "Onion soup", "skus": ["soup-large"], "attributes": {"price": 6}}),
+        json!({"item": "cake", "title": "Carrot cake", "attributes": {"price": "ask us"}, "published_at": "1970-01-01T00:00:00.9Z"}),
+        json!({"item": "wine", "title": "Red wine", "min_age": 18}),
+    ];
+    replica.put_items(dishes.map(from_json).into_iter().chain((0..30).map(item)));
+    definition["name"] = "menu".into();
+    let row = NamedRowRow { format: FORMAT, definition: Some(from_json(definition)) };
+    assert_eq!(replica.apply(Change::PutNamedRow(row)).changed, 1);
+    replica
+}
+
+fn plain_cafe() -> CatalogReplica {
+    cafe(json!({"kind": "for_you"}))
+}
+
+/// Returns the items as `id:reason`, and the keys of the notices.
+fn ask_as(
+    facts: RequestFacts,
+    cafe: &CatalogReplica,
+    history: &UserHistory,
+    asked: Value,
+) -> (Vec<String>, Vec<String>) {
+    let (catalog, decision, location) =
+        (cafe.catalog.view(), decided(facts), "US".parse().unwrap());
+    let query = validate::validate_recommend_request(from_json(asked)).unwrap();
+    let request = RecommendationInput {
+        exploration_share_max: Ratio::ZERO,
+        ..request(&decision, &query, &location, history, &[], 0)
+    };
+    let ranking = recommend_items(&request, &catalog);
+    let items = items_to_proto(&ranking, &catalog, history, request.disclosure, &query.include);
+    (
+        items.iter().map(|item| format!("{}:{}", item.item, item.why[0].key)).collect(),
+        list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key).collect(),
+    )
+}
+
+fn ask(cafe: &CatalogReplica, history: &UserHistory, asked: Value) -> Vec<String> {
+    ask_as(agreeing(), cafe, history, asked).0
+}
+
+fn has(items: &[String], id: &str) -> bool {
+    items.iter().any(|item| item.split(':').next() == Some(id))
+}
+
+fn busy_history() -> UserHistory {
+    let event =
+        |id: &str, kind, at| PastInteraction::new(id.parse().unwrap(), kind, 0.5, UnixMillis(at));
+    let behavior = vec![
+        event("toast", EventKind::View, 3),
+        event("eggs", EventKind::Cart, 2),
+        PastInteraction { is_bought_again: true, ..event("soup", EventKind::Purchase, 1) },
+    ];
+    UserHistory { behavior, blocked: vec!["cake".parse().unwrap()], ..UserHistory::default() }
+}
+
+#[test]
+fn a_pin_has_its_place_unless_a_block_or_an_age_limit_forbids_it() {
+    let pins =
+        json!([{"item": "cake", "position": 2}, {"item": "wine", "position": 1}, {"item": "gone"}]);
+    let (cafe, asked) =
+        (cafe(json!({"kind": "popular", "pins": pins})), json!({"row": "menu", "limit": 50}));
+    let items = ask(&cafe, &liked(&[]), asked.clone());
+    assert!(items[1] == "cake:pinned" && !has(&items, "wine"), "{items:?}");
+    assert!(!has(&ask(&cafe, &busy_history(), asked), "cake"));
+}
+
+#[test]
+fn breakfast_is_boosted_until_eleven() {
+    let boost =
+        json!({"filter": {"category": ["breakfast"]}, "when": {"from_hour": 6, "until_hour": 11}});
+    let past = json!({"item": "soup", "when": {"until": "1970-01-01T00:00:00.5Z"}});
+    let cafe = cafe(json!({"kind": "for_you", "boosts": [boost, past]}));
+    for (hour, count) in [(json!(6), 2), (json!(10), 2), (json!(11), 0), (Value::Null, 0)] {
+        let items = ask(&cafe, &liked(&[]), json!({"row": "menu", "local_hour": hour}));
+        let boosted =
+            |items: &[String]| items.iter().filter(|item| item.ends_with(":boosted")).count();
+        assert_eq!([boosted(&items), boosted(&items[..2])], [count; 2], "{hour}: {items:?}");
+    }
+}
+
+#[test]
+fn hide_names_the_events_that_keep_an_item_out() {
+    let cafe = plain_cafe();
+    for (row, hide, expected) in [
+        ("for_you", Value::Null, [false, false, false]),
+        ("for_you", json!([]), [true, true, true]),
+        ("for_you", json!(["view"]), [false, true, true]),
+        ("new", Value::Null, [true, true, false]),
+        ("again", Value::Null, [true, true, true]),
+    ] {
+        let items = ask(&cafe, &busy_history(), json!({"row": row, "hide": hide, "limit": 50}));
+        assert_eq!(["toast", "eggs", "soup"].map(|id| has(&items, id)), expected, "{row} {hide}");
+        assert!(!has(&items, "cake"), "a block always holds");
+    }
+}
+
+#[test]
+fn a_row_without_its_signal_gives_the_best_list_and_says_so() {
+    let (cafe, asked) = (plain_cafe(), json!({"row": "again", "limit": 5}));
+    let (items, notices) = ask_as(agreeing(), &cafe, &busy_history(), asked.clone());
+    assert_eq!(items, ["eggs:left_in_cart", "soup:bought_often", "toast:seen_before"]);
+    assert!(notices.is_empty());
+    let child =
+        RequestFacts { age_band: AgeBand::UpTo11, ..RequestFacts::anonymous(Service::General) };
+    let (items, notices) = ask_as(child, &cafe, &busy_history(), asked);
+    assert!(items.len() == 5 && items.iter().all(|item| item.ends_with(":catalog")), "{items:?}");
+    assert_eq!(notices, ["signal_missing"]);
+}
+
+#[test]
+fn candidates_are_ranked_and_only_blocks_and_the_law_drop_one() {
+    let asked = json!({"candidates": ["toast", "soup-large", "cake", "wine", "gone"]});
+    let (items, notices) = ask_as(agreeing(), &plain_cafe(), &busy_history(), asked);
+    assert!(items.len() == 2 && has(&items, "toast") && has(&items, "soup"), "{items:?}");
+    assert_eq!(notices, ["unknown_items"]);
+}
+
+#[test]
+fn words_find_a_title_before_a_description() {
+    let cafe = plain_cafe();
+    let search = |words| {
+        ask_as(agreeing(), &cafe, &liked(&[]), json!({"context": {"query": words}, "limit": 2}))
+    };
+    assert_eq!(search("TOAST").0, ["toast:query", "eggs:query"]);
+    assert_eq!(search("pizza").1, ["no_match"]);
+}
+
+#[test]
+fn a_fault_that_only_the_catalog_shows_is_named() {
+    let cafe = plain_cafe();
+    for (asked, words) in [
+        (json!({"row": "simlar"}), "allowed: for_you, similar"),
+        (json!({"row": "together"}), "needs context.item"),
+        (json!({"filter": {"attributes": {"prize": {"max": 5}}}}), "price"),
+    ] {
+        let query = validate::validate_recommend_request(from_json(asked)).unwrap();
+        let error = check_against_catalog(&query, &cafe.catalog.view()).unwrap_err().message;
+        assert!(error.contains(words), "{error}");
+    }
+    let (items, notices) = ask_as(
+        agreeing(),
+        &cafe,
+        &liked(&[]),
+        json!({"filter": {"attributes": {"price": {"max": 9}}}}),
+    );
+    assert!(items.len() == 1 && has(&items, "soup") && notices == ["not_a_number"], "{notices:?}");
+}
+
+/// The second node has other row numbers and a model.
+#[test]
+fn pages_repeat_nothing_whichever_node_answers() {
+    let nodes = [ItemCatalog::standalone(None, (0..ITEMS).rev().map(item).collect()), serving()];
+    let (key, issuer) = (PageKey::new(&SecretKey::new([3; 32])), "https://id".parse().unwrap());
+    let (anna, bert) = ("anna".parse().unwrap(), "bert".parse().unwrap());
+    let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
+    let query = validate::validate_recommend_request(from_json(json!({"limit": 57}))).unwrap();
+    let (mut token, mut all) = (None::<String>, Vec::new());
+    for catalog in nodes.iter().cycle().map(ItemCatalog::view) {
+        let shown = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
+        let request = RecommendationInput {
+            shown: &shown,
+            ..request(&decision, &query, &location, &history, &[], 0)
+        };
+        let ranking = recommend_items(&request, &catalog);
+        all.extend(list_ids(&catalog, &ranking));
+        if !ranking.has_more {
+            break;
+        }
+        let shown =
+            shown.with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
+        token = key.seal_token(&shown, Some((&issuer, &anna)));
+    }
+    assert_eq!((all.len(), BTreeSet::from_iter(&all).len()), (399, 399));
+    for other in [Some((&issuer, &bert)), None] {
+        assert!(key.open_token(token.as_deref(), other).is_err());
+    }
+}

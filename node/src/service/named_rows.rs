@@ -1,0 +1,69 @@
+//! The rows that the operator defines. The catalog group stores them.
+
+use bailiwick_auth::TokenScope;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::catalog_command::Change;
+use bailiwick_proto::v1;
+use bailiwick_proto::v1::rows_server::Rows;
+use bailiwick_proto::validate::{parse_row_name, validate_row};
+use bailiwick_raft::types::LogVersion;
+use tonic::{Request, Response};
+
+use super::CatalogService;
+use super::caller::VerifiedCaller;
+use super::grpc::RpcResult;
+use crate::catalog::{FORMAT, read};
+
+#[tonic::async_trait]
+impl Rows for CatalogService {
+    async fn put(&self, request: Request<v1::Row>) -> RpcResult<v1::ChangeRowResponse> {
+        let (caller, row) = self.context.accept(request)?;
+        validate_row(&row)?;
+        let definition = Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
+        self.change_row(&caller, Change::PutNamedRow(NamedRowRow { format: FORMAT, definition }))
+            .await
+    }
+
+    async fn get(&self, request: Request<v1::GetRowRequest>) -> RpcResult<v1::Row> {
+        let (caller, request) = self.context.accept(request)?;
+        caller.require_scope(TokenScope::ItemsWrite)?;
+        let name = parse_row_name("name", request.name)?;
+        let row = self.read_latest(|reader| read::read_named_row(reader, &name)).await?;
+        Ok(Response::new(row.ok_or_else(no_such_row)?))
+    }
+
+    async fn list(&self, request: Request<v1::ListRowsRequest>) -> RpcResult<v1::ListRowsResponse> {
+        self.context.accept(request)?.0.require_scope(TokenScope::ItemsWrite)?;
+        Ok(Response::new(v1::ListRowsResponse {
+            rows: self.read_latest(read::list_named_rows).await?,
+        }))
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteRowRequest>,
+    ) -> RpcResult<v1::ChangeRowResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        self.change_row(&caller, Change::DeleteNamedRow(parse_row_name("name", request.name)?))
+            .await
+    }
+}
+
+impl CatalogService {
+    async fn change_row(
+        &self,
+        caller: &VerifiedCaller,
+        change: Change,
+    ) -> RpcResult<v1::ChangeRowResponse> {
+        let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
+        self.catalog_group()?.require_log_version(LogVersion::EIGHTH)?;
+        let revision = self.change_one(change, &allowed_by, no_such_row).await?;
+        Ok(Response::new(v1::ChangeRowResponse { revision }))
+    }
+}
+
+fn no_such_row() -> Failure {
+    Failure::new(ErrorKind::NotFound, "there is no such row")
+}

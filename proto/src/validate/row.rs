@@ -1,0 +1,257 @@
+//! The kinds of rows, and the checks of a row that the operator defines.
+
+use std::str::FromStr;
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::limits;
+use bailiwick_core::policy::{LocalHour, ParseEnumError};
+use bailiwick_core::ranking::AttributeFilter;
+
+use super::filter::validate_filter;
+use super::text::{shorten_for_message, validate_label};
+use super::time::parse_time;
+use super::{
+    EventKind, EventKindSet, ValidationResult, check_len, parse_enum, parse_id, read_present,
+    validate_optional,
+};
+use crate::failure::Failure;
+use crate::v1;
+
+const BOOST_WEIGHT_MAX: f64 = 10.0;
+
+/// The question that a row answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum RowKind {
+    /// The items that the user is likely to take next.
+    #[default]
+    ForYou,
+    /// Other choices instead of the item in view.
+    Similar,
+    /// The items that are taken with the item in view.
+    Together,
+    /// The mix of both that the domain's users take after the item in view.
+    Related,
+    /// The items that complete the cart.
+    Cart,
+    /// The items with the most users.
+    Popular,
+    /// The items that rise now.
+    Trending,
+    /// The newest items.
+    New,
+    /// The items that the user viewed, left in the cart or buys repeatedly.
+    Again,
+}
+
+const KIND_NAMES: [(RowKind, &str); 9] = [
+    (RowKind::ForYou, "for_you"),
+    (RowKind::Similar, "similar"),
+    (RowKind::Together, "together"),
+    (RowKind::Related, "related"),
+    (RowKind::Cart, "cart"),
+    (RowKind::Popular, "popular"),
+    (RowKind::Trending, "trending"),
+    (RowKind::New, "new"),
+    (RowKind::Again, "again"),
+];
+
+impl RowKind {
+    /// Returns the word on the wire.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        KIND_NAMES.iter().find(|(kind, _)| *kind == self).map_or("", |(_, name)| name)
+    }
+}
+
+impl FromStr for RowKind {
+    type Err = ParseEnumError;
+
+    fn from_str(text: &str) -> Result<Self, ParseEnumError> {
+        let found = KIND_NAMES.iter().find(|(_, name)| *name == text);
+        found.map(|(kind, _)| *kind).ok_or_else(|| ParseEnumError {
+            field: "kind",
+            value: shorten_for_message(text),
+            allowed: KIND_NAMES.map(|(_, name)| name).join(", "),
+        })
+    }
+}
+
+/// A checked row. One that nobody defined has only its kind.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct NamedRow {
+    /// The kind.
+    pub kind: RowKind,
+    /// The filter that holds beside the request's.
+    pub filter: AttributeFilter,
+    /// The `hide` of a request that has none.
+    pub hide: Option<EventKindSet>,
+    /// The items with fixed places.
+    pub pins: Vec<RowPin>,
+    /// The items with a higher score.
+    pub boosts: Vec<RowBoost>,
+}
+
+/// An item with a fixed place.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RowPin {
+    /// The item.
+    pub item: ItemId,
+    /// The place, from 0.
+    pub place: usize,
+    /// The times at which the pin holds.
+    pub schedule: RowSchedule,
+}
+
+/// A higher score for some items.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RowBoost {
+    /// The one item, if the boost names one.
+    pub item: Option<ItemId>,
+    /// The filter that a boosted item passes.
+    pub filter: AttributeFilter,
+    /// The gain in score.
+    pub weight: f32,
+    /// The times at which the boost holds.
+    pub schedule: RowSchedule,
+}
+
+/// The times at which a pin or a boost holds. Each span includes its start and excludes its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RowSchedule {
+    times: [UnixMillis; 2],
+    hours: Option<[u32; 2]>,
+}
+
+impl RowSchedule {
+    /// Returns whether a request falls into the schedule.
+    #[must_use]
+    pub fn holds_at(&self, now: UnixMillis, hour: LocalHour) -> bool {
+        let has_hour = |[from, until]: [u32; 2]| {
+            hour.get().map(u32::from).is_some_and(|hour| match from < until {
+                true => from <= hour && hour < until,
+                false => from <= hour || hour < until,
+            })
+        };
+        self.times[0] <= now && now < self.times[1] && self.hours.is_none_or(has_hour)
+    }
+}
+
+/// Checks the name of a row.
+///
+/// # Errors
+/// A [`Failure`] that names the field `path`.
+pub fn parse_row_name(path: &str, text: String) -> ValidationResult<String> {
+    validate_label(path, text)
+}
+
+/// Checks a row that the operator defines.
+///
+/// # Errors
+/// A [`Failure`] that names the invalid field.
+pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
+    if parse_row_name("name", found.name.clone())?.parse::<RowKind>().is_ok() {
+        let words =
+            format!("`{0}` is built in; choose another name, with the kind `{0}`", found.name);
+        return Err(Failure::invalid_field("name", words));
+    }
+    check_len("pins", found.pins.len(), limits::PROMOTIONS_MAX)?;
+    check_len("boosts", found.boosts.len(), limits::PROMOTIONS_MAX)?;
+    let pins = found.pins.iter().enumerate();
+    let boosts = found.boosts.iter().enumerate();
+    Ok(NamedRow {
+        kind: parse_enum("kind", &found.kind)?,
+        filter: parse_conditions("filter", found.filter.as_ref())?,
+        hide: parse_hidden_kinds(found.hide.clone())?,
+        pins: pins
+            .map(|(at, pin)| validate_pin(&format!("pins[{at}]"), pin))
+            .collect::<Result<_, _>>()?,
+        boosts: boosts
+            .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
+            .collect::<Result<_, _>>()?,
+    })
+}
+
+pub(super) fn parse_hidden_kinds(list: Vec<String>) -> ValidationResult<Option<EventKindSet>> {
+    let parse = |text: &String| match parse_enum("hide", text)? {
+        EventKind::Impression | EventKind::Unblock | EventKind::Undo => {
+            Err(Failure::invalid_field(
+                "hide",
+                format!("hide has `{text}`, which no profile keeps; name such items in `exclude`"),
+            ))
+        }
+        kind => Ok(kind),
+    };
+    read_present(list).map(|list| list.iter().map(parse).collect()).transpose()
+}
+
+fn parse_conditions(path: &str, found: Option<&v1::Filter>) -> ValidationResult<AttributeFilter> {
+    let filter = found.map(|found| validate_filter(path, found)).transpose()?.unwrap_or_default();
+    Ok(AttributeFilter { conditions: filter.conditions().collect() })
+}
+
+fn refuse<T>(path: &str, field: &str, rule: &str) -> ValidationResult<T> {
+    Err(Failure::invalid_field(format!("{path}.{field}"), format!("{path}.{field} {rule}")))
+}
+
+fn validate_pin(path: &str, found: &v1::Pin) -> ValidationResult<RowPin> {
+    let Some(place) = found.position.unwrap_or(1).checked_sub(1) else {
+        return refuse(path, "position", "is 0, the first is 1");
+    };
+    Ok(RowPin {
+        item: parse_id(&format!("{path}.item"), &found.item)?,
+        place: place as usize,
+        schedule: validate_schedule(
+            &format!("{path}.when"),
+            found.when.clone().unwrap_or_default(),
+        )?,
+    })
+}
+
+fn validate_boost(path: &str, found: &v1::Boost) -> ValidationResult<RowBoost> {
+    let item =
+        validate_optional(found.item.as_deref(), |id| parse_id(&format!("{path}.item"), id))?;
+    let filter = parse_conditions(&format!("{path}.filter"), found.filter.as_ref())?;
+    if item.is_none() && filter.conditions.is_empty() {
+        return refuse(path, "item", "or a filter is needed");
+    }
+    let weight = found.weight.unwrap_or(1.0);
+    if !(f64::from(f32::MIN_POSITIVE)..=BOOST_WEIGHT_MAX).contains(&weight) {
+        return refuse(path, "weight", &format!("must be above 0 and at most {BOOST_WEIGHT_MAX}"));
+    }
+    let schedule =
+        validate_schedule(&format!("{path}.when"), found.when.clone().unwrap_or_default())?;
+    Ok(RowBoost { item, filter, weight: weight as f32, schedule })
+}
+
+fn validate_schedule(path: &str, found: v1::Schedule) -> ValidationResult<RowSchedule> {
+    let from = parse_time(&format!("{path}.from"), found.from.as_deref())?;
+    let until = parse_time(&format!("{path}.until"), found.until.as_deref())?;
+    let times = [from.unwrap_or(UnixMillis(i64::MIN)), until.unwrap_or(UnixMillis(i64::MAX))];
+    let hours = [found.from_hour.unwrap_or(0), found.until_hour.unwrap_or(24)];
+    match hours {
+        _ if times[0] >= times[1] => refuse(path, "until", "must be later than `from`"),
+        [from, _] if from > 23 => refuse(path, "from_hour", "must be 0 to 23"),
+        [from, until] if until > 24 || from == until => {
+            refuse(path, "until_hour", "must be 0 to 24, and differ from `from_hour`")
+        }
+        _ => Ok(RowSchedule { times, hours: found.from_hour.or(found.until_hour).map(|_| hours) }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn breakfast_ends_at_eleven_and_a_night_spans_midnight() {
+        let hours = |from_hour, until_hour| {
+            let found = v1::Schedule { from_hour, until_hour, ..Default::default() };
+            let schedule = validate_schedule("when", found).unwrap();
+            let holding = LocalHour::all().filter(|hour| schedule.holds_at(UnixMillis(0), *hour));
+            Vec::from_iter(holding.map(|hour| hour.get().unwrap_or(99)))
+        };
+        assert_eq!(hours(Some(8), Some(11)), [8, 9, 10]);
+        assert_eq!(hours(Some(22), Some(2)), [0, 1, 22, 23]);
+        assert_eq!(hours(None, None).len(), 25, "also without an hour");
+    }
+}
