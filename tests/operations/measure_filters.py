@@ -102,7 +102,10 @@ class Bailiwick:
     def load(self, catalog):
         if not (mark := self.folder / "loaded").exists():
             rows = enumerate(zip(catalog.vectors.tolist(), catalog.prices.tolist(), strict=True))
-            lines = [{"item": str(n), "vector": v, "attributes": {"price": p}} for n, (v, p) in rows]
+            lines = [
+                {"item": str(number), "vector": vector, "attributes": {"price": price}}
+                for number, (vector, price) in rows
+            ]
             self.send_lines("PUT", lines)
             mark.touch()
         eventually(lambda: self.processes[0].cpu_percent(5) < 20, 3600)
@@ -155,7 +158,8 @@ def measure(engine, requests, truths):
     """Returns the server's CPU milliseconds for a request, and the recall."""
 
     def read_cpu():
-        tasks = [task for own in engine.processes for task in Path(f"/proc/{own.pid}/task").iterdir()]
+        folders = [Path(f"/proc/{process.pid}/task") for process in engine.processes]
+        tasks = [task for folder in folders for task in folder.iterdir()]
         return {task: int((task / "schedstat").read_text().split()[0]) for task in tasks}
 
     before = read_cpu()

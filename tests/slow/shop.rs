@@ -124,6 +124,16 @@ async fn nightly_exports_change_only_what_they_name(cluster: &Cluster) {
         1
     );
     assert_eq!(read("gin").await["available"], false);
+    for handle in ["tee", "linen-tee"] {
+        import(
+            cluster,
+            &format!("handle,title,sku\n{handle},Tee,tee-S\n"),
+            &["items", "--hide-missing"],
+        )
+        .unwrap();
+        assert_eq!(read("tee-S").await["item"], handle);
+    }
+    assert_eq!(read("tee").await["available"], false);
 }
 
 async fn a_refund_undoes_what_is_linked(cluster: &Cluster) {
@@ -159,6 +169,6 @@ async fn a_shop_gets_its_rows_from_its_exports() {
     rows_are_of_the_right_kind(&cyclist).await;
     rows_are_of_the_right_kind(&german).await;
     a_named_row_is_filtered_pinned_and_paged(&cluster, &german).await;
-    nightly_exports_change_only_what_they_name(&cluster).await;
     a_refund_undoes_what_is_linked(&cluster).await;
+    nightly_exports_change_only_what_they_name(&cluster).await;
 }

@@ -13,7 +13,6 @@ pub(super) fn row_to_patch(
     file: &ItemFile,
     is_full_export: bool,
 ) -> v1::PatchItemRequest {
-    let has_any = |roles: &[ColumnRole]| roles.iter().any(|role| file.has_column(*role));
     // A blank cell of a table clears its field.
     let is_cleared = |role| file.is_table() && file.has_column(role);
     let text = |role, value: Option<String>| value.or(is_cleared(role).then(String::new));
@@ -25,7 +24,8 @@ pub(super) fn row_to_patch(
         let values = values.into_iter().filter(|(_, value)| value.is_some() || file.is_table());
         values.map(|(name, value)| (name, value.map(value_to_proto).unwrap_or_default())).collect()
     };
-    let skus = Vec::from_iter(row.skus.keys().filter(|_| !file.is_partial()).cloned());
+    let skus =
+        if file.is_partial() { Vec::new() } else { list(Sku, row.skus.keys().cloned().collect()) };
     let to_details = |(sku, own): (String, bailiwick_import::SkuRow)| {
         (
             sku,
@@ -35,8 +35,7 @@ pub(super) fn row_to_patch(
     v1::PatchItemRequest {
         item: row.item,
         create: !file.is_partial(),
-        available: (is_full_export || has_any(&[Available, Hidden, Stock]))
-            .then_some(row.is_listed),
+        available: row.is_listed.or(is_full_export.then_some(true)),
         title: Some(row.title).filter(|title| !title.is_empty()),
         description: text(Description, row.description),
         category: list(Category, row.category),

@@ -11,12 +11,13 @@ use super::args::{FileArgs, ItemArgs};
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::dev_variants;
 use super::error::ImportError;
+use super::full_export::{hide_missing, release_moved_skus};
 use super::item_patch::row_to_patch;
 use super::output::{ImportOutcome, ImportOutput};
 use super::progress::{create_bar, with_spinner};
 use super::retrying_client::{ClusterClients, RetryingClient};
 
-const ITEMS_PATH: &str = "/v1/items";
+pub(super) const ITEMS_PATH: &str = "/v1/items";
 
 pub(super) struct ItemSink {
     router: RetryingClient,
@@ -81,8 +82,13 @@ pub(super) fn import_items(
     };
     let mut variants = dev_variants::load_variants(&args.cluster)?;
     let bar = create_bar(file.row_count(), args.from_line);
-    let sink = ItemSink::new(clients.first, bar.clone(), flags.replace);
-    let mut sender = BatchSender::start(async { Ok(sink) }, args.from_line)?;
+    let prepare = async {
+        if flags.hide_missing {
+            release_moved_skus(&clients.first, &file).await?;
+        }
+        Ok(ItemSink::new(clients.first, bar.clone(), flags.replace))
+    };
+    let mut sender = BatchSender::start(prepare, args.from_line)?;
     let mut summary = visit_items(&file, args, |row| {
         sender.add_row(row.line, row_to_patch(row, &file, flags.hide_missing))
     })?;
@@ -133,28 +139,6 @@ fn visit_items(
     summary.reported.add_report(invalid);
     summary.notes.extend(remarks.to_sentences());
     outcome.map(|()| summary)
-}
-
-/// Hides the available items that have neither their id nor a SKU in the file. Returns their number.
-async fn hide_missing(router: &RetryingClient, file: &ItemFile) -> Result<u64, ImportError> {
-    let (mut hidden, mut after) = (0, Some(String::new()));
-    while let Some(last) = after {
-        let page = router.list_items(&last).await?;
-        let is_missing = |item: &v1::Item| {
-            item.available != Some(false)
-                && !item.skus.iter().chain([&item.item]).any(|id| file.has_id(id))
-        };
-        let hide = |item: v1::Item| v1::PatchItemRequest {
-            item: item.item,
-            available: Some(false),
-            ..Default::default()
-        };
-        let patches = page.items.into_iter().filter(is_missing).map(hide);
-        let answer: v1::PutItemsResponse =
-            router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
-        (hidden, after) = (hidden + u64::from(answer.upserted), page.next);
-    }
-    Ok(hidden)
 }
 
 fn format_row(row: &ItemRow) -> String {

@@ -39,13 +39,15 @@ impl AttributeValue {
 }
 
 impl<'a> AttributeRef<'a> {
-    /// Returns the number that ranges compare. The text `19.90` has one, and `19,90 €` has none.
+    /// Returns the number that ranges compare. The text `19.90` has one, and `19,90 €` has none. A list has its lowest.
     #[must_use]
     pub fn to_number(self) -> Option<f64> {
         match self {
             Self::Text(text) => text.trim().parse().ok().filter(|number: &f64| number.is_finite()),
             Self::Number(number) => Some(number),
-            Self::Texts(_) => None,
+            Self::Texts(texts) => {
+                texts.iter().filter_map(|text| Self::Text(text).to_number()).min_by(f64::total_cmp)
+            }
         }
     }
 

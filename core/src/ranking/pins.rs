@@ -1,5 +1,7 @@
 //! Pins: items that the operator puts at fixed places of a slate. Filters and the packs' minimums beat them.
 
+use std::collections::BTreeMap;
+
 use super::{ItemLookup, RankingRequest, RowId, SourceScore, UnmetConstraint};
 
 /// An item with its place.
@@ -59,19 +61,24 @@ fn admit_row(
     if rows.contains(&row) {
         return true;
     }
-    let shortfall = |rows: &[RowId]| {
+    let list_gaps = |rows: &[RowId]| {
         let gap = |unmet| match unmet {
-            UnmetConstraint::Diversity { wanted, reached }
-            | UnmetConstraint::Origin { wanted, reached, .. } => wanted - reached,
+            UnmetConstraint::Diversity { wanted, reached } => (None, wanted - reached),
+            UnmetConstraint::Origin { place, wanted, reached } => (Some(place), wanted - reached),
         };
-        request.constraints.find_unmet(catalog, rows).into_iter().map(gap).sum::<f32>()
+        BTreeMap::from_iter(request.constraints.find_unmet(catalog, rows).into_iter().map(gap))
     };
     let spare = rows.iter().rev().filter(|other| !is_placed(other)).map(Some);
     let spare = (rows.len() < request.limit).then_some(None).into_iter().chain(spare);
     let replace = |spare: Option<&RowId>| {
         Vec::from_iter(rows.iter().filter(|other| Some(*other) != spare).copied().chain([row]))
     };
-    let before = shortfall(rows);
-    let found = spare.map(replace).find(|tried| shortfall(tried) <= before);
+    let before = list_gaps(rows);
+    let is_no_worse = |tried: &Vec<RowId>| {
+        list_gaps(tried)
+            .iter()
+            .all(|(minimum, gap)| before.get(minimum).is_some_and(|old| gap <= old))
+    };
+    let found = spare.map(replace).find(is_no_worse);
     found.map(|found| *rows = found).is_some()
 }

@@ -261,7 +261,7 @@ impl ItemLayout {
         };
         or_remark(self.read_address(cells, Image).transpose());
         let link = or_remark(self.read_address(cells, Link).transpose());
-        let is_listed = facts.is_grouped || self.read_availability(cells, false)? != Some(false);
+        let is_listed = if facts.is_grouped { None } else { self.read_availability(cells, false)? };
         let description =
             self.read_values(cells, Description).next().map(|text| text.replace("\\n", " "));
         let mut categories = self
@@ -278,7 +278,7 @@ impl ItemLayout {
             title: title.map(to_plain_text).unwrap_or_default(),
             category: categories.find(|list| !list.is_empty()).unwrap_or_default(),
             description: description.map(|text| to_plain_line(&text, DESCRIPTION_BYTES_MAX)),
-            available: is_listed,
+            available: is_listed != Some(false),
             is_listed,
             skus: BTreeMap::new(),
             min_age: group.limits.min_age,

@@ -46,9 +46,10 @@ pub struct ItemRow {
     pub category: Vec<String>,
     /// False for a draft, and for an item that is hidden or sold out.
     pub available: bool,
-    /// The same, but true for an item whose SKUs say that it is sold out. It returns with any of them.
+    /// The same, but true for an item whose SKUs say that it is sold out. It returns with any of them. `None` if the file
+    /// does not say.
     #[serde(skip)]
-    pub is_listed: bool,
+    pub is_listed: Option<bool>,
     /// The SKUs.
     #[serde(serialize_with = "write_keys")]
     pub skus: BTreeMap<String, SkuRow>,
@@ -350,7 +351,7 @@ impl ItemFile {
             };
         }
         let mut item = self.layout.read_item(line, (facts, group), cells, &self.times, remarks)?;
-        offers::add_offers(&mut item, group, &self.groups, remarks);
+        self.layout.add_offers(&mut item, group, &self.groups, remarks);
         if !item.available {
             remarks.add_row(line, "a draft, hidden or sold out, so it is not recommended");
         }

@@ -134,61 +134,81 @@ fn collect_options<'a>(
     lists.into_iter().map(|(name, list)| (name, Some(ItemValue::Texts(list)))).collect()
 }
 
-/// Gives an item the stock, the lowest price, the options and the SKUs of its offers.
-pub(super) fn add_offers(
-    item: &mut ItemRow,
-    group: &ProductGroup,
-    groups: &ProductGroups,
-    remarks: &mut RowReport,
-) {
-    let offers = group.list_offers();
-    let is_in_stock = offers.iter().filter_map(|offer| offer.is_in_stock).max();
-    let on_sale = || {
-        offers.iter().filter(|offer| offer.is_in_stock != Some(false) || is_in_stock == Some(false))
-    };
-    let price = on_sale().filter_map(|offer| offer.price).min_by(f64::total_cmp);
-    item.attributes.extend(collect_options(on_sale()));
-    item.attributes.extend(price.map(|price| ("price".to_owned(), Some(ItemValue::Number(price)))));
-    let has_prices = offers.iter().any(|offer| offer.price != price);
-    let mut has_all_skus = true;
-    for offer in &offers {
-        let Some(sku) = offer.sku.as_ref().filter(|sku| groups.is_sku_of(sku, &item.item)) else {
-            if offer.sku.is_some() {
-                remarks
-                    .add_row(item.line, "a SKU also names another product, and is left out here");
-            }
-            has_all_skus = false;
-            continue;
+impl ItemLayout {
+    /// Gives an item the stock, the lowest price, the options and the SKUs of its offers.
+    pub(super) fn add_offers(
+        &self,
+        item: &mut ItemRow,
+        group: &ProductGroup,
+        groups: &ProductGroups,
+        remarks: &mut RowReport,
+    ) {
+        let offers = group.list_offers();
+        let is_in_stock = offers.iter().filter_map(|offer| offer.is_in_stock).max();
+        let on_sale = || {
+            offers
+                .iter()
+                .filter(|offer| offer.is_in_stock != Some(false) || is_in_stock == Some(false))
         };
-        let mut attributes = BTreeMap::new();
-        if (2..=DESCRIBED_SKUS_MAX).contains(&offers.len()) {
-            attributes = collect_options([offer].into_iter());
-            attributes.extend(
-                offer
-                    .price
-                    .filter(|_| has_prices)
-                    .map(|own| ("price".to_owned(), Some(ItemValue::Number(own)))),
-            );
+        let price = on_sale().filter_map(|offer| offer.price).min_by(f64::total_cmp);
+        // A list of prices may name only some SKUs, so it says nothing of their product.
+        let names_sku = |offer: &Offer| offer.sku.as_ref().is_some_and(|sku| *sku != item.item);
+        let is_about_skus =
+            self.is_partial && offers.len() <= DESCRIBED_SKUS_MAX && offers.iter().all(names_sku);
+        if !is_about_skus {
+            item.attributes.extend(collect_options(on_sale()));
+            item.attributes
+                .extend(price.map(|price| ("price".to_owned(), Some(ItemValue::Number(price)))));
         }
-        let own = item.skus.entry(sku.clone()).or_insert(SkuRow { available: None, attributes });
-        own.available = own.available.max(offer.is_in_stock);
+        let has_prices = is_about_skus || offers.iter().any(|offer| offer.price != price);
+        let mut has_all_skus = true;
+        for offer in &offers {
+            let Some(sku) = offer.sku.as_ref().filter(|sku| groups.is_sku_of(sku, &item.item))
+            else {
+                if offer.sku.is_some() {
+                    remarks.add_row(
+                        item.line,
+                        "a SKU also names another product, and is left out here",
+                    );
+                }
+                has_all_skus = false;
+                continue;
+            };
+            let mut attributes = BTreeMap::new();
+            if is_about_skus || (2..=DESCRIBED_SKUS_MAX).contains(&offers.len()) {
+                attributes = collect_options([offer].into_iter());
+                attributes.extend(
+                    offer
+                        .price
+                        .filter(|_| has_prices)
+                        .map(|own| ("price".to_owned(), Some(ItemValue::Number(own)))),
+                );
+            }
+            let own =
+                item.skus.entry(sku.clone()).or_insert(SkuRow { available: None, attributes });
+            own.available = own.available.max(offer.is_in_stock);
+        }
+        // A variant without a SKU can't be in the catalog. The others then stand for the whole product.
+        if !has_all_skus {
+            item.skus.values_mut().for_each(|sku| {
+                *sku = SkuRow { available: is_in_stock, attributes: BTreeMap::new() }
+            });
+        }
+        if item.skus.keys().eq([&item.item]) {
+            item.skus.clear();
+        }
+        if let Some(sku) = group.parent_sku().filter(|sku| {
+            **sku != item.item && !item.skus.is_empty() && groups.is_sku_of(sku, &item.item)
+        }) {
+            item.skus
+                .entry(sku.clone())
+                .or_insert(SkuRow { available: Some(false), attributes: BTreeMap::new() });
+        }
+        item.available &= is_in_stock != Some(false);
+        if is_in_stock.is_some() && item.skus.is_empty() {
+            item.is_listed = Some(item.available);
+        } else if is_in_stock.is_some() && !self.is_partial {
+            item.is_listed.get_or_insert(true);
+        }
     }
-    // A variant without a SKU can't be in the catalog. The others then stand for the whole product.
-    if !has_all_skus {
-        item.skus
-            .values_mut()
-            .for_each(|sku| *sku = SkuRow { available: is_in_stock, attributes: BTreeMap::new() });
-    }
-    if item.skus.keys().eq([&item.item]) {
-        item.skus.clear();
-    }
-    if let Some(sku) = group.parent_sku().filter(|sku| {
-        **sku != item.item && !item.skus.is_empty() && groups.is_sku_of(sku, &item.item)
-    }) {
-        item.skus
-            .entry(sku.clone())
-            .or_insert(SkuRow { available: Some(false), attributes: BTreeMap::new() });
-    }
-    item.available &= is_in_stock != Some(false);
-    item.is_listed &= item.available || !item.skus.is_empty();
 }

@@ -19,7 +19,9 @@ impl VariantIndex {
         self.aliases.is_empty() && self.ambiguous_skus.is_empty()
     }
 
-    pub(crate) fn find_item(&self, id: &str, is_sku: bool) -> Option<&str> {
+    /// Returns the item that an id stands for. `is_sku` says that the id is known to be a SKU.
+    #[must_use]
+    pub fn find_item(&self, id: &str, is_sku: bool) -> Option<&str> {
         self.ambiguous_skus
             .get(id)
             .filter(|_| is_sku)

@@ -162,3 +162,17 @@ fn the_place_of_a_visit_is_no_home_and_the_year_1_is_no_time() {
         assert!(shown.contains(expected), "{shown}");
     }
 }
+
+#[test]
+fn a_list_of_some_skus_says_nothing_of_their_product() {
+    let (rows, _) =
+        with_file("handle,sku,price,stock\nshirt,shirt-XL,45,0\ncap,,9,2\n", read_items).unwrap();
+    let price = Some(ItemValue::Number(45.0));
+    let expected =
+        SkuRow { available: Some(false), attributes: [("price".to_owned(), price)].into() };
+    assert_eq!(
+        (rows[0].is_listed, rows[0].attributes.len(), &rows[0].skus["shirt-XL"]),
+        (None, 0, &expected)
+    );
+    assert_eq!(rows[1].is_listed, Some(true));
+}

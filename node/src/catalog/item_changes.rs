@@ -175,6 +175,12 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
         {
             return Err(format!("a SKU has no `{field}`; change its item `{}`", item.item));
         }
+        if has_lost_limit(&values, &ItemRow::default()) {
+            return Err(format!(
+                "a SKU has no age limit, bar, end or sensitive mark; give it to its item `{}`",
+                item.item
+            ));
+        }
         let mut attributes = values.typed_attributes;
         attributes.extend(values.attributes.into_iter().map(|(name, text)| (name, text.into())));
         let available = has_field("available").then_some(!values.hidden);
@@ -193,7 +199,8 @@ fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
     use std::mem::take;
     for field in fields {
         match field.as_str() {
-            "available" => set_availability(item, !values.hidden),
+            "available" if values.skus.is_empty() => set_availability(item, !values.hidden),
+            "available" => item.hidden = values.hidden,
             "title" => item.title = take(&mut values.title),
             "description" => item.description = take(&mut values.description),
             "category" => item.category = take(&mut values.category),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::{ItemMetadata, RowId};
 
-use super::inner::DatedRow;
+use super::inner::{DatedRow, date_row};
 
 /// Uploads that follow each other within this time belong together.
 const UPLOAD_GAP_MS: i64 = 10_000;
@@ -20,6 +20,18 @@ pub(super) struct UploadTimes {
 
 fn date_by_upload(item: &ItemMetadata, row: RowId) -> DatedRow {
     (Reverse(item.added.unwrap_or_default()), item.id.stable_hash(), row)
+}
+
+/// Returns a key that sorts as [`UploadTimes::merge_with`] does.
+pub(super) fn date_for_recency(
+    item: &ItemMetadata,
+    row: RowId,
+    filled_at: UnixMillis,
+) -> (bool, DatedRow) {
+    match item.published {
+        Some(_) => (false, date_row(item, row)),
+        None => (item.added.unwrap_or_default() <= filled_at, date_by_upload(item, row)),
+    }
 }
 
 impl UploadTimes {
@@ -73,7 +85,6 @@ impl UploadTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::inner::date_row;
 
     #[test]
     fn the_first_uploads_make_no_item_new() {

@@ -16,7 +16,7 @@ pub(super) fn is_available(row: &ItemRow) -> bool {
 }
 
 /// Returns the attributes that hold for an item, sorted by name. Where SKUs in stock have their own values, the item
-/// has all of these, or the lowest if they are numbers. So a filter on sizes skips a size that is sold out.
+/// has all of these, or the lowest price. So a filter on sizes skips a size that is sold out.
 pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)> {
     let texts = row.attributes.iter().map(|(name, text)| (name, AttributeRef::Text(text)));
     let typed =
@@ -36,7 +36,7 @@ pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)>
         let value = match values.as_slice() {
             [] => normalize_value(fallback?),
             [only] => normalize_value(*only),
-            several => combine_values(several),
+            several => combine_values(name, several),
         };
         Some((name.clone(), value))
     };
@@ -53,13 +53,10 @@ fn normalize_value(value: AttributeRef<'_>) -> AttributeValue {
     }
 }
 
-fn combine_values(values: &[AttributeRef<'_>]) -> AttributeValue {
-    let lower = |lowest: f64, value: &AttributeRef<'_>| match value {
-        AttributeRef::Number(number) => Some(lowest.min(*number)),
-        _ => None,
-    };
-    if let Some(lowest) = values.iter().try_fold(f64::MAX, lower) {
-        return AttributeValue::Number(lowest);
+fn combine_values(name: &str, values: &[AttributeRef<'_>]) -> AttributeValue {
+    let lowest = values.iter().filter_map(|value| value.to_number()).min_by(f64::total_cmp);
+    if let Some(price) = lowest.filter(|_| name == "price") {
+        return AttributeValue::Number(price);
     }
     let mut seen = std::collections::BTreeSet::new();
     let texts =

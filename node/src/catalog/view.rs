@@ -18,6 +18,7 @@ use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
 
 use super::inner::{CatalogState, date_row};
+use super::recency::date_for_recency;
 use super::rows::{self, GENERATION_KEY, SPACE_KEY};
 use super::{AttributeCounts, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
@@ -184,6 +185,14 @@ impl CatalogView<'_> {
     /// Returns all rows, the latest first. An item without a date counts from its first upload.
     pub fn latest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
         self.0.upload_times.merge_with(&self.0.newest_rows)
+    }
+
+    /// Sorts rows as [`CatalogView::latest_rows`] lists them.
+    pub fn sort_latest_first(&self, rows: &mut [RowId]) {
+        let filled_at = self.filled_at();
+        rows.sort_by_cached_key(|row| {
+            self.metadata(*row).map(|item| date_for_recency(item, *row, filled_at))
+        });
     }
 
     /// Returns the end of the uploads that first filled the catalog. Their items are of any age.

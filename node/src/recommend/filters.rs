@@ -7,7 +7,7 @@ use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
     JurisdictionFilter, MinAgeFilter, RowId, UnavailableFilter,
 };
-use bailiwick_proto::validate::RowKind;
+use bailiwick_proto::validate::{EventKind, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::row::{HiddenEvents, RequestedRow};
@@ -22,7 +22,10 @@ pub(super) fn find_passing_rows(
 ) -> Option<PassingRows> {
     let query = request.query;
     // The category in view can't lead a row that has one order, so it narrows that row.
-    let category = query.category.iter().filter(|_| RequestedRow::is_plain(row.kind));
+    let category = query
+        .category
+        .iter()
+        .filter(|_| RequestedRow::is_plain(row.kind) && request.can_use_context());
     let category =
         category.map(|name| AttributeCondition::from_any("category", vec![name.clone()]));
     let conditions =
@@ -49,8 +52,11 @@ pub(super) fn build_filters(
     if is_planted(Mutant::ShowExcluded) {
         excluded.clear();
     }
-    let blocked = items_to_rows(catalog, &request.history.blocked).into_iter().collect();
-    let mut seen = match row.hidden_events(query) {
+    // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
+    let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
+    let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));
+    let blocked = items_to_rows(catalog, blocked).into_iter().collect();
+    let mut seen = match row.hidden_events(request) {
         // Seen items are behavior. Without that signal, the app may send `exclude`.
         HiddenEvents::All if !request.decision.granted_signals.contains(Signal::Behavior) => {
             BTreeSet::new()

@@ -36,7 +36,7 @@ use bailiwick_core::ranking::{
     RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
 };
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::validate::{RecommendQuery, RowKind};
+use bailiwick_proto::validate::RecommendQuery;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -86,6 +86,10 @@ impl RecommendationInput<'_> {
     /// Returns whether the user's interest in a row may shape the slate. A sensitive item needs `sen`.
     fn can_use_row(&self, catalog: &CatalogView<'_>, row: RowId) -> bool {
         self.decision.granted_signals.contains(Signal::Sensitive) || !catalog.is_sensitive(row)
+    }
+
+    fn can_use_context(&self) -> bool {
+        self.decision.variant.required_signals().contains(Signal::Context)
     }
 
     fn find_usable_rows(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<RowId> {
@@ -154,8 +158,7 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
     );
     let (scorer, mut sources) = (plan.build_scorer(&blends), plan.build_sources(request, &blends));
     let filters = build_filters(request, &row, catalog, plan.passing.clone());
-    let mut result = if request.decision.variant == AlgorithmVariant::Following
-        && row.kind == RowKind::ForYou
+    let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)
         && let Some(followed) =
             FollowedSource::from_follows(catalog, &follows, &filters, rules.limit)

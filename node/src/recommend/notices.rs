@@ -5,10 +5,12 @@ use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{ItemMetadata, RankingResult};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::{RecommendQuery, RowKind};
+use bailiwick_proto::validate::{EventKindSet, RecommendQuery, RowKind};
 
 use super::RecommendationInput;
-use super::row::{RequestedRow, can_show_history, find_definition, leading_signal};
+use super::row::{
+    RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
+};
 use super::sources::QuerySource;
 use crate::catalog::CatalogView;
 
@@ -63,7 +65,13 @@ pub fn list_notices(
     };
     let wanted = leading_signal(row.definition.kind)
         .into_iter()
-        .chain(query.words.as_ref().map(|_| Signal::Context));
+        .chain(query.words.as_ref().map(|_| Signal::Context))
+        .chain(
+            query
+                .hide
+                .filter(|kinds| *kinds != EventKindSet::default() && would_hiding_tell(request))
+                .map(|_| Signal::Behavior),
+        );
     if let Some(signal) = wanted.into_iter().find(is_missing) {
         add(
             "signal_missing",

@@ -60,7 +60,7 @@ impl<'a> RankingPlan<'a> {
     ) -> Self {
         let mut seed_sets = match RequestedRow::is_plain(row.kind) {
             true => Vec::new(),
-            false => Self::list_seed_sets(request, evidence).into(),
+            false => Self::list_seed_sets(request, row.kind, evidence).into(),
         };
         seed_sets.retain(|seeds| granted.contains(seeds.signal) && !seeds.items.is_empty());
         // In `for_you` the items in view lead only if nothing else is known.
@@ -81,6 +81,7 @@ impl<'a> RankingPlan<'a> {
 
     fn list_seed_sets(
         request: &RecommendationInput<'_>,
+        kind: RowKind,
         evidence: &Evidence<'_>,
     ) -> [SeedItems; 3] {
         let (catalog, history) = (evidence.catalog, request.history);
@@ -97,9 +98,10 @@ impl<'a> RankingPlan<'a> {
         profile.items.retain(|seed| request.can_use_row(catalog, seed.row));
         let session =
             SeedItems::from_session(&request.find_usable_rows(catalog, &request.query.session));
+        let item = &request.query.item;
+        let cart = request.query.items.iter().filter(|_| kind == RowKind::Cart || item.is_none());
         // An item that nothing is related to would lead a slate of popular items.
-        let mut in_view =
-            items_to_rows(catalog, request.query.item.iter().chain(&request.query.items));
+        let mut in_view = items_to_rows(catalog, item.iter().chain(cart));
         let mut seen = std::collections::BTreeSet::new();
         in_view.retain(|row| seen.insert(*row) && evidence.has_neighbors(*row));
         [SeedItems::from_viewed_items(in_view), session, profile]
@@ -188,6 +190,10 @@ impl<'a> RankingPlan<'a> {
                 catalog,
                 request.decision.variant.required_signals(),
             )));
+            // The other sources would bring items that are not the user's.
+            if request.query.candidates.is_none() {
+                return sources;
+            }
         }
         if !RequestedRow::is_plain(self.row_kind) {
             let (interests, only_orders) =
@@ -200,10 +206,10 @@ impl<'a> RankingPlan<'a> {
             }
         }
         if let Some(kinship) = &self.kinship {
-            sources.push(Box::new(KindSource::new(kinship)));
+            sources.push(Box::new(KindSource::new(kinship, passing)));
         }
         if let Some(words) = &request.query.words {
-            sources.push(Box::new(QuerySource::new(catalog.texts(), words)));
+            sources.push(Box::new(QuerySource::new(catalog.texts(), words, passing)));
         }
         if !self.boosts.is_empty() {
             sources.push(Box::new(BoostSource { catalog, boosts: self.boosts }));

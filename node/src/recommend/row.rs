@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use bailiwick_core::policy::Signal;
+use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Signal};
 use bailiwick_core::ranking::{Blend, Blends, Occasion, PinnedRow};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowSchedule,
@@ -55,6 +55,17 @@ pub(super) fn can_show_history(request: &RecommendationInput<'_>) -> bool {
         && request.disclosure == HistoryDisclosure::Named
 }
 
+/// Returns whether the missing candidates would show the user's history to another domain.
+pub(super) fn would_hiding_tell(request: &RecommendationInput<'_>) -> bool {
+    request.query.candidates.is_some() && request.disclosure == HistoryDisclosure::Hidden
+}
+
+/// Returns whether the slate is that of the followed creators, which the operator may not reorder.
+pub(super) fn is_led_by_follows(request: &RecommendationInput<'_>, kind: RowKind) -> bool {
+    request.decision.variant == AlgorithmVariant::Following
+        && matches!(kind, RowKind::ForYou | RowKind::Related)
+}
+
 impl<'a> RequestedRow<'a> {
     /// A row that was deleted a moment ago counts as `for_you`.
     pub(super) fn resolve(request: &RecommendationInput<'_>, catalog: &'a CatalogView<'_>) -> Self {
@@ -68,10 +79,10 @@ impl<'a> RequestedRow<'a> {
             kind => leading_signal(kind).is_none_or(|signal| granted.contains(signal)),
         };
         let boosts = match definition {
-            Cow::Borrowed(row) => {
+            Cow::Borrowed(row) if !is_led_by_follows(request, row.kind) => {
                 row.boosts.iter().filter(|boost| holds(&boost.schedule, request)).collect()
             }
-            Cow::Owned(_) => Vec::new(),
+            _ => Vec::new(),
         };
         Self {
             kind: if is_granted { definition.kind } else { RowKind::ForYou },
@@ -80,14 +91,15 @@ impl<'a> RequestedRow<'a> {
         }
     }
 
-    pub(super) fn hidden_events(&self, query: &RecommendQuery) -> HiddenEvents {
-        let none = EventKindSet::default();
+    pub(super) fn hidden_events(&self, request: &RecommendationInput<'_>) -> HiddenEvents {
+        let (none, query) = (EventKindSet::default(), request.query);
         match (query.hide.or(self.definition.hide), self.definition.kind) {
+            _ if would_hiding_tell(request) => HiddenEvents::Kinds(none),
             (Some(kinds), _) => HiddenEvents::Kinds(kinds),
             (None, kind) if kind == RowKind::Again || query.candidates.is_some() => {
                 HiddenEvents::Kinds(none)
             }
-            (None, RowKind::ForYou) => HiddenEvents::All,
+            (None, RowKind::ForYou | RowKind::Related) => HiddenEvents::All,
             (None, _) => HiddenEvents::Kinds(none.with(EventKind::Purchase)),
         }
     }
@@ -145,5 +157,7 @@ impl<'a> RequestedRow<'a> {
 }
 
 fn holds(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {
-    schedule.holds_at(request.now, request.query.local_hour)
+    let hour =
+        if request.can_use_context() { request.query.local_hour } else { LocalHour::UNKNOWN };
+    schedule.holds_at(request.now, hour)
 }

@@ -156,15 +156,21 @@ pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
     }
     check_len("pins", found.pins.len(), limits::PROMOTIONS_MAX)?;
     check_len("boosts", found.boosts.len(), limits::PROMOTIONS_MAX)?;
-    let pins = found.pins.iter().enumerate();
+    let mut pins: Vec<RowPin> = Vec::new();
+    for (at, pin) in found.pins.iter().enumerate() {
+        let free = (1..)
+            .find(|position| pins.iter().all(|earlier| earlier.place + 1 != *position as usize));
+        pins.push(validate_pin(
+            &format!("pins[{at}]"),
+            &v1::Pin { position: pin.position.or(free), ..pin.clone() },
+        )?);
+    }
     let boosts = found.boosts.iter().enumerate();
     Ok(NamedRow {
         kind: parse_enum("kind", &found.kind)?,
         filter: parse_conditions("filter", found.filter.as_ref())?,
         hide: parse_hidden_kinds(found.hide.clone())?,
-        pins: pins
-            .map(|(at, pin)| validate_pin(&format!("pins[{at}]"), pin))
-            .collect::<Result<_, _>>()?,
+        pins,
         boosts: boosts
             .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
             .collect::<Result<_, _>>()?,

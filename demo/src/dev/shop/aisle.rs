@@ -78,10 +78,21 @@ impl Aisle {
 
     /// Returns the heading and the request of each row on the page.
     pub(super) fn list_requests(&self) -> Vec<(&'static str, Value)> {
-        let short_row =
-            |row, context| json!({"row": row, "context": context, "limit": SHORT_ROW_LENGTH});
-        let mut requests = match &self.page {
-            ShopPage::Home(row) => vec![("", json!({"row": row, "limit": HOME_ROW_LENGTH}))],
+        let bounds = [("min", self.price_min), ("max", self.price_max)].into_iter();
+        let price: Value = bounds.filter_map(|(name, price)| Some((name, price?))).collect();
+        let filtered = |mut request: Value| {
+            if self.price_min.or(self.price_max).is_some() {
+                set_field(&mut request, "filter", json!({"attributes": {"price": price}}));
+            }
+            request
+        };
+        let short_row = |row, context| {
+            filtered(json!({"row": row, "context": context, "limit": SHORT_ROW_LENGTH}))
+        };
+        match &self.page {
+            ShopPage::Home(row) => {
+                vec![("", filtered(json!({"row": row, "limit": HOME_ROW_LENGTH})))]
+            }
             ShopPage::Product(item) => vec![
                 ("Similar", short_row("similar", json!({"item": item}))),
                 ("Bought together", short_row("together", json!({"item": item}))),
@@ -89,15 +100,14 @@ impl Aisle {
             ShopPage::Cart => {
                 vec![("Goes with your cart", short_row("cart", json!({"items": self.cart})))]
             }
-        };
-        for (_, request) in &mut requests {
-            for (name, price) in [("min", self.price_min), ("max", self.price_max)] {
-                if let Some(price) = price {
-                    request["filter"]["attributes"]["price"][name] = price.into();
-                }
-            }
         }
-        requests
+    }
+}
+
+/// Sets a field of a request, which is a JSON object.
+pub(super) fn set_field(request: &mut Value, name: &str, value: impl Into<Value>) {
+    if let Some(fields) = request.as_object_mut() {
+        fields.insert(name.to_owned(), value.into());
     }
 }
 

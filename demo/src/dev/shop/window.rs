@@ -6,7 +6,7 @@ use bailiwick_proto::v1;
 use serde_json::Value;
 
 use super::actions::ClickOutcome;
-use super::aisle::ShopPage;
+use super::aisle::{ShopPage, set_field};
 use super::cards::{fetch_cards, fetch_product};
 use super::form::FormFields;
 use super::visit::ShopVisit;
@@ -32,8 +32,8 @@ pub(super) async fn build_view(
     let (mut rows, mut first) = (Vec::new(), None);
     for (heading, mut request) in visit.aisle.list_requests() {
         let command = visit.format_command(&request);
-        request["receipt"] = receipt.into();
-        request["revision"] = click.revision.clone().into();
+        set_field(&mut request, "receipt", receipt);
+        set_field(&mut request, "revision", click.revision.clone());
         let (row, answer) = fetch_row(visit, form, heading, &request).await?;
         rows.push(row);
         first.get_or_insert((command, answer));

@@ -35,9 +35,27 @@ fn a_product_is_on_sale_while_one_size_is() {
         replica.reload();
         assert_eq!(list_sizes_on_sale(&replica), expected);
     }
+    replica.patch_item(json!({"item": "shirt-S", "available": false}));
+    replica.patch_item(json!({"item": "shirt", "available": true, "sku_details": {"shirt-S": {"available": true}}}));
+    assert_eq!(list_sizes_on_sale(&replica), ["S"]);
     replica.delete_item("shirt-M");
     assert_eq!(replica.read_item("shirt-S")["skus"], json!(["shirt-S"]));
     assert!(replica.read_item("shirt-M").is_null());
+}
+
+#[test]
+fn a_product_has_each_size_of_its_skus_and_their_lowest_price() {
+    let mut replica = shop();
+    for (sku, size, price) in [("shirt-S", 42, "19.90"), ("shirt-M", 43, "24.90")] {
+        replica.patch_item(json!({"item": sku, "attributes": {"size": size, "price": price}}));
+    }
+    let cheap = AttributeCondition {
+        name: "price".into(),
+        range: Some([19.0, 20.0]),
+        ..Default::default()
+    };
+    let conditions = vec![AttributeCondition::from_any("size", vec!["43".into()]), cheap];
+    assert_eq!(replica.catalog.view().find_passing(AttributeFilter { conditions }).count(), 1);
 }
 
 #[test]
@@ -52,6 +70,8 @@ fn a_sku_belongs_to_one_product() {
             .unwrap()
             .contains("change its item `shirt`")
     );
+    let limit = json!({"item": "shirt-M", "create": true, "min_age": 18});
+    assert!(replica.patch_item(limit).unwrap().contains("give it to its item `shirt`"));
     replica.delete_item("shirt");
     assert_eq!(
         replica.patch_item(json!({"item": "blouse", "create": true, "skus": ["shirt-M"]})),

@@ -40,9 +40,7 @@ impl CandidateSource for BoostSource<'_> {
                 None => {
                     let boosted = self.catalog.find_passing(boost.filter.clone());
                     rows.extend(
-                        filter
-                            .select(newest_passing(self.catalog, Some(&boosted), wanted))
-                            .take(wanted),
+                        filter.select(newest_passing(self.catalog, Some(&boosted))).take(wanted),
                     );
                 }
             }

@@ -10,6 +10,7 @@ use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
 use bailiwick_proto::validate::RowKind;
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
+use crate::catalog::PassingRows;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;
 
@@ -19,6 +20,8 @@ const KINSHIP_MIN: f32 = 0.6;
 const KIN_WEIGHT: f32 = 0.3;
 /// The most items bought with them whose kinds count.
 const COMPLEMENTS_MAX: usize = 16;
+/// If a filter leaves at most so many rows, each is scored and no kind is searched.
+const SCORED_ROWS_MAX: usize = 1000;
 /// The share of its fits that an item loses in the wrong row. A second novel may go with a first, but a cart with a
 /// sleeping bag needs no other.
 const BOUGHT_WITH_LOSS: f32 = 0.8;
@@ -55,7 +58,7 @@ impl<'a> RowKinship<'a> {
         let kin = if row_kind == RowKind::Similar {
             Vec::new()
         } else {
-            kinship.own.top_items(KIN_MAX, has_orders)
+            kinship.own.top_items(KIN_MAX, |_| true, has_orders)
         };
         let kin = kin
             .into_iter()
@@ -96,16 +99,20 @@ impl<'a> RowKinship<'a> {
 pub(in crate::recommend) struct KindSource<'a> {
     name: &'static str,
     kinds: &'a ItemKinds<'a>,
+    passing: Option<&'a PassingRows>,
 }
 
 impl<'a> KindSource<'a> {
     pub(in crate::recommend) const SAME: &'static str = "same_kind";
     pub(in crate::recommend) const COMPLETING: &'static str = "completes";
 
-    pub(in crate::recommend) fn new(kinship: &'a RowKinship<'a>) -> Self {
+    pub(in crate::recommend) fn new(
+        kinship: &'a RowKinship<'a>,
+        passing: Option<&'a PassingRows>,
+    ) -> Self {
         match kinship.row_kind {
-            RowKind::Similar => Self { name: Self::SAME, kinds: &kinship.own },
-            _ => Self { name: Self::COMPLETING, kinds: &kinship.complements },
+            RowKind::Similar => Self { name: Self::SAME, kinds: &kinship.own, passing },
+            _ => Self { name: Self::COMPLETING, kinds: &kinship.complements, passing },
         }
     }
 }
@@ -120,10 +127,18 @@ impl CandidateSource for KindSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        score_rows(
-            self,
-            self.kinds.top_items(wanted, |row| filter.allows(row)).into_iter().map(|(row, _)| row),
-        )
+        if let Some(few) = self.passing.filter(|rows| rows.count() <= SCORED_ROWS_MAX) {
+            let mut found = score_rows(self, few.iter())?;
+            found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
+            return Ok(found
+                .into_iter()
+                .filter(|(row, _)| filter.allows(*row))
+                .take(wanted)
+                .collect());
+        }
+        let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
+        let best = self.kinds.top_items(wanted, may_pass, |row| filter.allows(row));
+        score_rows(self, best.into_iter().map(|(row, _)| row))
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {

@@ -254,20 +254,30 @@ impl EditorialSource<'_> {
     pub(super) const REST: &'static str = "catalog";
 }
 
-/// Returns the passing rows, the latest publication first. The caller takes about `wanted` of them.
+/// Returns the passing rows in the order of `all`. It walks through `all` for as long as `sort` would take, and sorts if
+/// the caller wants more.
+fn order_passing<'a>(
+    all: impl Iterator<Item = RowId> + 'a,
+    passing: Option<&'a PassingRows>,
+    sort: impl FnOnce(&mut [RowId]) + 'a,
+) -> Box<dyn Iterator<Item = RowId> + 'a> {
+    let Some(passing) = passing else { return Box::new(all) };
+    let walked = all.take(passing.count() * SORT_COST).filter(|row| passing.contains(*row));
+    let sorted = std::iter::once_with(|| {
+        let mut rows = Vec::from_iter(passing.iter());
+        sort(&mut rows);
+        rows
+    });
+    let mut seen = BTreeSet::new();
+    Box::new(walked.chain(sorted.flatten()).filter(move |row| seen.insert(*row)))
+}
+
+/// Returns the passing rows, the latest publication first.
 fn newest_passing<'a>(
     catalog: &'a CatalogView<'a>,
     passing: Option<&'a PassingRows>,
-    wanted: usize,
-) -> Box<dyn Iterator<Item = RowId> + 'a> {
-    let Some(passing) = passing else { return Box::new(catalog.newest_rows()) };
-    let walked = (wanted * catalog.len() / passing.count().max(1)).min(catalog.len());
-    if passing.count() * SORT_COST > walked {
-        return Box::new(catalog.newest_rows().filter(|row| passing.contains(*row)));
-    }
-    let mut rows = Vec::from_iter(passing.iter());
-    catalog.sort_newest_first(&mut rows);
-    Box::new(rows.into_iter())
+) -> impl Iterator<Item = RowId> + 'a {
+    order_passing(catalog.newest_rows(), passing, |rows| catalog.sort_newest_first(rows))
 }
 
 /// The whole catalog by its dates, for the row `new`.
@@ -290,11 +300,9 @@ impl CandidateSource for LatestSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let rows = self
-            .catalog
-            .latest_rows()
-            .filter(|row| self.passing.is_none_or(|rows| rows.contains(*row)));
-        let rows = rows.take(self.passing.map_or(usize::MAX, PassingRows::count));
+        let rows = order_passing(self.catalog.latest_rows(), self.passing, |rows| {
+            self.catalog.sort_latest_first(rows)
+        });
         Ok(score_by_rank(Self::NAME, Some(Signal::Catalog), filter.select(rows), wanted))
     }
 }
@@ -316,7 +324,7 @@ impl CandidateSource for EditorialSource<'_> {
         let ranked = |row: &RowId| {
             self.catalog.metadata(*row).is_some_and(|metadata| metadata.editorial_rank.is_some())
         };
-        let newest = newest_passing(self.catalog, self.passing, wanted).filter(|row| !ranked(row));
+        let newest = newest_passing(self.catalog, self.passing).filter(|row| !ranked(row));
         let rows = filter.select(self.catalog.editorial_rows().chain(newest));
         let mut found = score_by_rank(Self::NAME, None, rows, wanted);
         found

@@ -7,11 +7,13 @@ use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
+use crate::catalog::PassingRows;
 
 /// The search for one query.
 pub(in crate::recommend) struct QuerySource<'a> {
     texts: &'a TextIndex,
     words: &'a str,
+    passing: Option<&'a PassingRows>,
     scores: OnceCell<NeighborScores>,
 }
 
@@ -20,8 +22,12 @@ impl<'a> QuerySource<'a> {
     /// An item with one of three words still beats the best fit to a profile.
     pub(in crate::recommend) const WEIGHT: f32 = 6.0;
 
-    pub(in crate::recommend) fn new(texts: &'a TextIndex, words: &'a str) -> Self {
-        Self { texts, words, scores: OnceCell::new() }
+    pub(in crate::recommend) fn new(
+        texts: &'a TextIndex,
+        words: &'a str,
+        passing: Option<&'a PassingRows>,
+    ) -> Self {
+        Self { texts, words, passing, scores: OnceCell::new() }
     }
 }
 
@@ -36,7 +42,9 @@ impl CandidateSource for QuerySource<'_> {
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
         let shown = |row| filter.allows(row);
-        let scores = self.scores.get_or_init(|| self.texts.score_query(self.words, shown));
+        let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
+        let scores =
+            self.scores.get_or_init(|| self.texts.score_query(self.words, may_pass, shown));
         score_rows(self, scores.top_items(wanted, shown).into_iter().map(|(row, _)| row))
     }
 

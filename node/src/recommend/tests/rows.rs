@@ -74,12 +74,14 @@ fn busy_history() -> UserHistory {
 
 #[test]
 fn a_pin_has_its_place_unless_a_block_or_an_age_limit_forbids_it() {
-    let pins =
-        json!([{"item": "cake", "position": 2}, {"item": "wine", "position": 1}, {"item": "gone"}]);
+    let pins = json!([{"item": "cake", "position": 2}, {"item": "wine", "position": 1}, {"item": "gone"}, {"item": "soup"}]);
     let (cafe, asked) =
         (cafe(json!({"kind": "popular", "pins": pins})), json!({"row": "menu", "limit": 50}));
     let items = ask(&cafe, &liked(&[]), asked.clone());
-    assert!(items[1] == "cake:pinned" && !has(&items, "wine"), "{items:?}");
+    assert!(
+        items[1] == "cake:pinned" && items[3] == "soup:pinned" && !has(&items, "wine"),
+        "{items:?}"
+    );
     assert!(!has(&ask(&cafe, &busy_history(), asked), "cake"));
 }
 
@@ -132,6 +134,29 @@ fn candidates_are_ranked_and_only_blocks_and_the_law_drop_one() {
     let (items, notices) = ask_as(agreeing(), &plain_cafe(), &busy_history(), asked);
     assert!(items.len() == 2 && has(&items, "toast") && has(&items, "soup"), "{items:?}");
     assert_eq!(notices, ["unknown_items"]);
+}
+
+#[test]
+fn abroad_no_missing_candidate_tells_what_the_user_bought() {
+    let (cafe, decision, location) = (plain_cafe(), decided(agreeing()), "US".parse().unwrap());
+    let asked = from_json(json!({"candidates": ["toast", "soup"], "hide": ["purchase"]}));
+    let (query, history) = (validate::validate_recommend_request(asked).unwrap(), busy_history());
+    for (disclosure, expected) in
+        [(HistoryDisclosure::Named, (1, 0)), (HistoryDisclosure::Hidden, (2, 1))]
+    {
+        let (request, catalog) = (
+            RecommendationInput {
+                disclosure,
+                ..request(&decision, &query, &location, &history, &[], 0)
+            },
+            cafe.catalog.view(),
+        );
+        let ranking = recommend_items(&request, &catalog);
+        assert_eq!(
+            (ranking.items.len(), list_notices(&request, &catalog, &ranking).len()),
+            expected
+        );
+    }
 }
 
 #[test]

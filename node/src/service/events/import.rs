@@ -17,6 +17,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
 use bailiwick_proto::validate::{self, CheckedEvent};
+use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
@@ -25,7 +26,7 @@ use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::service::UserShard;
 use crate::service::grpc::{RpcResult, collect_stream};
-use crate::users::{ConsentPatch, ConsentState, StoredRequestFacts, read};
+use crate::users::{ConsentPatch, ConsentState, EventKind, StoredRequestFacts, read};
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
 const CONCURRENT_USERS: usize = 64;
@@ -148,7 +149,7 @@ impl ImportService {
         users.into_values().collect()
     }
 
-    async fn import_user(&self, user: UserRows) -> Result<ImportEventsResponse, Failure> {
+    async fn import_user(&self, mut user: UserRows) -> Result<ImportEventsResponse, Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
         let (shard, now) = (users.shards.shard_of(&user.key)?, clock_monitor.now()?);
         let consent = self.settle_consent(shard, &user).await?;
@@ -165,6 +166,12 @@ impl ImportService {
             &decision,
         )?;
         let mut report = ImportEventsResponse::default();
+        if shard.group.require_log_version(LogVersion::EIGHTH).is_err() {
+            for (line, _) in user.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo)
+            {
+                report.leave_out("an undo needs `cluster finalize-upgrade` first", 1, [line]);
+            }
+        }
         let days = law.policy.limits.get(LimitKind::EventsDays);
         let (lines, events) = drop_expired(user.events, days, now, &mut report);
         // An event without a time may be from before an erasure.

@@ -52,7 +52,9 @@ impl CountingPolicy {
         is_known: impl Fn(&ItemId) -> bool,
     ) -> Vec<(Self, Vec<UserEvent>)> {
         let is_countable = |event: &UserEvent| {
-            self == Self::Uncounted || !event.is_positive() || is_known(&event.item)
+            // An undo must not overtake its event.
+            let changes_count = event.is_positive() || event.undo.is_some();
+            self == Self::Uncounted || !changes_count || is_known(&event.item)
         };
         let (countable, others) = events.iter().cloned().partition(is_countable);
         let commands = [(self, countable), (Self::Uncounted, others)];

@@ -77,11 +77,23 @@ impl ItemKinds<'_> {
         self.kinds.iter().map(measure).max_by(|a, b| a.1.total_cmp(&b.1))
     }
 
-    /// Returns the `wanted` items of the highest kinship that `shown` accepts, best first.
-    pub fn top_items(&self, wanted: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
+    /// Returns the `wanted` items of the highest kinship that `shown` accepts, best first. `may_pass` is a quick check,
+    /// and what it refuses does not count as looked at.
+    pub fn top_items(
+        &self,
+        wanted: usize,
+        may_pass: impl Fn(u32) -> bool,
+        shown: impl Fn(u32) -> bool,
+    ) -> Vec<(u32, f32)> {
         let mut found = Vec::new();
         for (feature, _) in self.kinds.iter().flat_map(|kind| &kind.shares) {
-            let items = self.index.items_of(*feature).iter().rev().take(FEATURE_ITEMS_MAX);
+            let items = self
+                .index
+                .items_of(*feature)
+                .iter()
+                .rev()
+                .filter(|item| may_pass(**item))
+                .take(FEATURE_ITEMS_MAX);
             found.extend(items.copied().filter(|item| shown(*item)).take(wanted.saturating_mul(2)));
         }
         found.sort_unstable();

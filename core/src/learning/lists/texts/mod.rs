@@ -288,7 +288,7 @@ mod tests {
     fn a_query_finds_plurals_and_short_words_and_prefers_all_its_words() {
         let index = outdoor_shop(|_| "camping".to_owned());
         let find = |query| {
-            let found = index.score_query(query, |_| true).top_items(5, |_| true);
+            let found = index.score_query(query, |_| true, |_| true).top_items(5, |_| true);
             Vec::from_iter(found.into_iter().map(|(item, _)| item))
         };
         assert_eq!((find("light TENTS")[0], find("gas"), find("kayak")), (4, vec![3], vec![]));

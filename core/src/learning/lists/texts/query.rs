@@ -13,21 +13,29 @@ const PLACE_WEIGHTS: [(FeatureKind, f32); 4] = [
 ];
 
 impl TextIndex {
-    /// Scores the items that have a word of `query`. The best one that `shown` accepts scores 1.
-    pub fn score_query(&self, query: &str, shown: impl Fn(u32) -> bool) -> NeighborScores {
+    /// Scores the items that have a word of `query` and that `may_pass` accepts. The best one that `shown` accepts scores 1.
+    pub fn score_query(
+        &self,
+        query: &str,
+        may_pass: impl Fn(u32) -> bool,
+        shown: impl Fn(u32) -> bool,
+    ) -> NeighborScores {
         let mut scores = NeighborScores::new(self.items.len());
         for word in split_words(query).take(QUERY_WORDS_MAX) {
-            let mut found = Vec::new();
+            let (mut found, mut count) = (Vec::new(), 0);
             for form in list_forms(&word) {
                 for (kind, weight) in PLACE_WEIGHTS {
                     let items = self.items_of(TextFeature::new(kind, &form));
-                    found.extend(items.iter().map(|item| (*item, weight)));
+                    count += items.len();
+                    found.extend(
+                        items.iter().filter(|item| may_pass(**item)).map(|item| (*item, weight)),
+                    );
                 }
             }
             // A word counts once for an item, at its best place. A stable sort merges the ascending runs.
             found.sort_by(|a, b| a.0.cmp(&b.0).then(b.1.total_cmp(&a.1)));
             found.dedup_by_key(|(item, _)| *item);
-            let rarity = (1.0 + self.items.len() as f32 / found.len().max(1) as f32).ln();
+            let rarity = (1.0 + self.items.len() as f32 / count.max(1) as f32).ln();
             for (item, weight) in found {
                 let scale = self.items.get(item as usize).map_or(0.0, |own| own.scale);
                 scores.add_share(item, rarity * weight * (1.0 + 1e-3 * scale), item);
