@@ -19,6 +19,14 @@ pub enum ReadError {
         /// The decoder's error.
         problem: String,
     },
+    /// A part of the file would take too much memory or time.
+    #[error("is too large to read, since {place} {problem}")]
+    TooLarge {
+        /// The line, row or part.
+        place: String,
+        /// The limit that it exceeds, and the way to mend it.
+        problem: &'static str,
+    },
     /// The file has a format that this crate does not read.
     #[error("is {0}")]
     UnsupportedFormat(&'static str),

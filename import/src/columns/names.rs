@@ -109,8 +109,11 @@ pub(crate) fn count_known_names(
                 .iter()
                 .any(|(_, patterns)| name.find_rank(patterns).is_some())
     };
-    let words = cells.iter().map(str::trim).filter(|cell| cell.contains(char::is_alphabetic));
-    words.filter(is_known).collect::<std::collections::BTreeSet<_>>().len()
+    // A long text is no name, and a repeated one is rated once.
+    let is_word = |cell: &&str| cell.len() <= 256 && cell.contains(char::is_alphabetic);
+    let words: std::collections::BTreeSet<_> =
+        cells.iter().map(str::trim).filter(is_word).collect();
+    words.into_iter().filter(is_known).count()
 }
 
 /// Returns whether each element of the list at `path` is an event, like the products of an order.

@@ -87,7 +87,7 @@ impl Table {
         let (input, container) = InputFile::open(path, options.encoding)?;
         let table = match container {
             Container::Text => open_text(input, content, options)?,
-            Container::Workbook => workbook::open_sheet(input, content, options)?,
+            Container::Workbook => workbook::open_sheet(&input, content, options)?,
             #[cfg(feature = "parquet")]
             Container::Parquet => open_nested(parquet::ParquetRecords(input), content, options)?,
             #[cfg(not(feature = "parquet"))]

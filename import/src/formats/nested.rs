@@ -13,6 +13,8 @@ use crate::{ReadError, ReadOptions};
 pub(super) const DEPTH_MAX: usize = 16;
 /// The most columns. Some files use values as keys, and would have no end of columns.
 const COLUMNS_MAX: usize = 2000;
+/// The longest path that is read. Each column below a field repeats its name.
+const PATH_BYTES_MAX: usize = 1024;
 
 /// A value in JSON, XML or Parquet. A missing value is an empty text.
 #[derive(Debug, Clone)]
@@ -156,6 +158,9 @@ fn walk_value<'a>(
     }
     let mut walk_field = |name: &str, field| {
         let length = path.len();
+        if length + name.len() > PATH_BYTES_MAX {
+            return;
+        }
         path.extend((length > 0 && !name.is_empty()).then_some('.'));
         path.push_str(name);
         walk_value(field, path, visit);

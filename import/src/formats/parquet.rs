@@ -1,9 +1,12 @@
 //! Parquet. The number of a row, from 1, stands for its line.
 
 use jiff::Timestamp;
-use parquet::file::reader::SerializedFileReader;
+use jiff::tz::Offset;
+use parquet::basic::LogicalType;
+use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::reader::RowIter;
 use parquet::record::{Field, Row};
+use parquet::schema::types::Type;
 
 use super::input::InputFile;
 use super::nested::{NestedValue, RecordSource, RecordVisitor};
@@ -20,9 +23,10 @@ impl RecordSource for ParquetRecords {
     fn scan_records(&self, visit: RecordVisitor<'_>) -> Result<Option<u64>, ReadError> {
         let reader = SerializedFileReader::new(self.0.rewind_file()?)
             .map_err(|error| ReadError::damaged(1, error))?;
+        let schema = reader.metadata().file_metadata().schema_descr().root_schema_ptr();
         for (line, row) in (1..).zip(RowIter::from_file_into(Box::new(reader))) {
             let row = row.map_err(|error| ReadError::damaged(line, error))?;
-            if visit(line, Ok(row_to_value(&row))).is_break() {
+            if visit(line, Ok(row_to_value(&row, &schema))).is_break() {
                 break;
             }
         }
@@ -30,33 +34,60 @@ impl RecordSource for ParquetRecords {
     }
 }
 
-fn row_to_value(row: &Row) -> NestedValue {
-    NestedValue::Object(
-        row.get_column_iter().map(|(name, field)| (name.clone(), field_to_value(field))).collect(),
-    )
+/// Lists a type, its last field, the last field of that, and so on. Lists and maps wrap their values in such groups.
+fn unwrap_type(schema: &Type) -> impl Iterator<Item = &Type> {
+    std::iter::successors(Some(schema), |outer| {
+        outer.is_group().then(|| outer.get_fields().last())?.map(|inner| &**inner)
+    })
 }
 
-fn field_to_value(field: &Field) -> NestedValue {
+fn row_to_value(row: &Row, schema: &Type) -> NestedValue {
+    let names = || row.get_column_iter().map(|(name, _)| name.as_str());
+    let types = unwrap_type(schema)
+        .filter(|group| group.is_group())
+        .map(Type::get_fields)
+        .find(|types| types.iter().map(|field| field.name()).eq(names()))
+        .unwrap_or_default();
+    let fields = row.get_column_iter().enumerate().map(|(at, (name, field))| {
+        (name.clone(), field_to_value(field, types.get(at).map_or(schema, |inner| inner)))
+    });
+    NestedValue::Object(fields.collect())
+}
+
+fn field_to_value(field: &Field, schema: &Type) -> NestedValue {
     match field {
-        Field::Group(row) => row_to_value(row),
-        Field::ListInternal(list) => {
-            NestedValue::List(list.elements().iter().map(field_to_value).collect())
-        }
+        Field::Group(row) => row_to_value(row, schema),
+        Field::ListInternal(list) => NestedValue::List(
+            list.elements().iter().map(|part| field_to_value(part, schema)).collect(),
+        ),
         Field::MapInternal(map) => NestedValue::Object(
             map.entries()
                 .iter()
-                .map(|(key, value)| (field_to_text(key), field_to_value(value)))
+                .map(|(key, value)| (field_to_text(key, None), field_to_value(value, schema)))
                 .collect(),
         ),
-        other => NestedValue::Text(field_to_text(other)),
+        other => {
+            let leaf = unwrap_type(schema).last().unwrap_or(schema);
+            NestedValue::Text(field_to_text(other, leaf.get_basic_info().logical_type_ref()))
+        }
     }
 }
 
-fn field_to_text(field: &Field) -> String {
-    let time_to_text = |time: Result<Timestamp, _>| {
-        time.map_or_else(|_| "out of range".to_owned(), |time| time.to_string())
+/// Writes a day and a local time without a zone, so that the caller's zone holds. Only the schema marks a time as local.
+fn field_to_text(field: &Field, logical_type: Option<&LogicalType>) -> String {
+    let is_local =
+        matches!(logical_type, Some(LogicalType::Timestamp(time)) if !time.is_adjusted_to_u_t_c);
+    let time_to_text = |time: Result<Timestamp, _>| match time {
+        Ok(time) if matches!(field, Field::Date(_)) => {
+            Offset::UTC.to_datetime(time).date().to_string()
+        }
+        Ok(time) if is_local => Offset::UTC.to_datetime(time).to_string(),
+        Ok(time) => time.to_string(),
+        Err(_) => "out of range".to_owned(),
     };
     match field {
+        // The crate gives nanoseconds as plain numbers.
+        Field::Long(time) if is_local => time_to_text(Timestamp::from_nanosecond((*time).into())),
         Field::Null => String::new(),
         Field::Str(text) => text.clone(),
         Field::Bytes(bytes) => bytes_to_text(bytes.data()),

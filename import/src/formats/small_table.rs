@@ -1,17 +1,20 @@
 //! Reads a small table whole, for callers with columns of their own.
 
 use std::cmp::Reverse;
-use std::ops::ControlFlow;
 use std::path::Path;
 
-use calamine::Reader as _;
 use csv::StringRecord;
 
-use super::header::HEAD_ROWS;
+use super::continue_if;
 use super::input::{InputFile, is_remark};
-use super::workbook::{open_workbook, scan_sheet};
+use super::workbook::{COLUMNS_MAX, Workbook, weigh_row};
 use crate::ReadError;
 use crate::text::{Container, RowProblem, RowSplitter, Separator, TextLine};
+
+/// The most memory of the rows, about.
+const TABLE_BYTES_MAX: usize = 64 << 20;
+/// The memory of a row beside its cells.
+const ROW_BYTES: usize = 64;
 
 /// A table from a text file or a spreadsheet, without its empty rows.
 pub struct SmallTable {
@@ -25,7 +28,7 @@ impl SmallTable {
     /// Reads a file. The separator, the sheet and the header are those that `count_known_names` rates highest.
     ///
     /// # Errors
-    /// [`ReadError`] if the file is empty, damaged, or no table.
+    /// [`ReadError`] if the file is empty, damaged, too large, or no table.
     pub fn read(path: &Path, count_known_names: fn(&[String]) -> usize) -> Result<Self, ReadError> {
         match InputFile::open(path, None)? {
             (input, Container::Text) => read_text(&input, count_known_names),
@@ -51,46 +54,69 @@ fn read_text(input: &InputFile, rate: fn(&[String]) -> usize) -> Result<SmallTab
         .min_by_key(|(.., names)| Reverse(rate(&to_cells(names))));
     let (line, separator, names) = best.ok_or(ReadError::NoRows)?;
     let mut splitter = RowSplitter::new(input.read_text(line + 1)?, separator, &names);
-    let mut rows = Vec::new();
-    while let Some((line, problem)) = splitter.next_row()? {
+    let mut rows = RowCollector::default();
+    while rows.has_room()
+        && let Some((line, problem)) = splitter.next_row()?
+    {
         match problem {
             Some(_) if splitter.cells().len() == 1 && is_remark(splitter.cells().as_slice()) => {}
             None | Some(RowProblem::WrongWidth(..)) => {
-                rows.push((line, Ok(to_cells(splitter.cells()))))
+                rows.add_row(line, Ok(splitter.cells()), to_cells)
             }
-            Some(problem) => rows.push((line, Err(problem))),
+            Some(problem) => rows.add_row(line, Err(problem), to_cells),
         }
     }
-    Ok(SmallTable { header: to_cells(&names), rows })
+    rows.into_table(to_cells(&names))
 }
 
 fn read_workbook(input: &InputFile, rate: fn(&[String]) -> usize) -> Result<SmallTable, ReadError> {
-    let mut workbook = open_workbook(input)?;
-    let (mut sheets, mut tables) = (workbook.sheets_metadata().to_vec(), Vec::new());
-    sheets.retain(|sheet| sheet.typ == calamine::SheetType::WorkSheet);
-    for sheet in sheets {
-        let mut rows: Vec<(u64, Vec<String>)> = Vec::new();
-        scan_sheet(&mut workbook, &sheet.name, |line, cells| {
-            // A spreadsheet stores a day as its midnight.
-            rows.push((
-                line,
-                cells
-                    .iter()
-                    .map(|cell| cell.trim_end_matches("T00:00:00.000").to_owned())
-                    .collect(),
-            ));
-            ControlFlow::Continue(())
-        })?;
-        if let Some((top, header)) =
-            rows.iter().take(HEAD_ROWS).min_by_key(|(_, cells)| Reverse(rate(cells))).cloned()
-        {
-            let rows = rows
-                .into_iter()
-                .filter(|(line, _)| *line > top)
-                .map(|(line, cells)| (line, Ok(cells)))
-                .collect();
-            tables.push(SmallTable { header, rows });
+    // A spreadsheet stores a day as its midnight.
+    let to_cells = |record: &StringRecord| -> Vec<String> {
+        record.iter().map(|cell| cell.trim_end_matches("T00:00:00.000").to_owned()).collect()
+    };
+    let mut workbook = Workbook::open(input)?;
+    let (sheet, (top, header)) = workbook.choose_sheet(None, |head| {
+        let rows = head.iter().map(|(line, cells)| (*line, to_cells(cells)));
+        rows.map(|row| (rate(&row.1), row)).min_by_key(|(score, _)| Reverse(*score))
+    })?;
+    let mut rows = RowCollector::default();
+    workbook.scan_sheet(sheet, COLUMNS_MAX, &mut |line, row| {
+        if line > top {
+            rows.add_row(line, row, to_cells);
+        }
+        continue_if(rows.has_room())
+    })?;
+    rows.into_table(header)
+}
+
+#[derive(Default)]
+struct RowCollector {
+    rows: Vec<(u64, Result<Vec<String>, RowProblem>)>,
+    bytes: usize,
+}
+
+impl RowCollector {
+    fn has_room(&self) -> bool {
+        self.bytes <= TABLE_BYTES_MAX
+    }
+
+    fn add_row(
+        &mut self,
+        line: u64,
+        row: Result<&StringRecord, RowProblem>,
+        to_cells: fn(&StringRecord) -> Vec<String>,
+    ) {
+        self.bytes += ROW_BYTES + row.map_or(0, weigh_row);
+        self.rows.push((line, row.map(to_cells)));
+    }
+
+    fn into_table(self, header: Vec<String>) -> Result<SmallTable, ReadError> {
+        match self.rows.last().filter(|_| !self.has_room()) {
+            Some((line, _)) => Err(ReadError::TooLarge {
+                place: format!("the table up to line {line}"),
+                problem: "takes more than 64 MiB: divide it into several files",
+            }),
+            None => Ok(SmallTable { header, rows: self.rows }),
         }
     }
-    tables.into_iter().min_by_key(|table| Reverse(rate(&table.header))).ok_or(ReadError::NoRows)
 }

@@ -22,6 +22,10 @@ const RECORD_NAMES: [&str; 12] = [
 const HEAD_TOKENS: usize = 200_000;
 /// The most bytes of one record. The limit keeps a tag that is never closed from filling the memory.
 const RECORD_BYTES_MAX: u64 = 16 << 20;
+/// The most elements and attributes of one record. Each takes some hundred bytes.
+const RECORD_NODES_MAX: usize = 50_000;
+/// The most elements that are open at once, as in libxml2.
+const NESTING_MAX: usize = 256;
 
 pub(super) struct XmlRecords {
     input: InputFile,
@@ -45,6 +49,8 @@ struct XmlTokenizer {
     reader: Reader<Take<TextReader>>,
     buffer: Vec<u8>,
     depth: usize,
+    /// The elements and attributes since the limit was renewed.
+    node_count: usize,
 }
 
 impl XmlRecords {
@@ -90,11 +96,16 @@ impl RecordSource for XmlRecords {
         let mut tokens = XmlTokenizer::new(&self.input)?;
         let mut open: Vec<OpenElement> = Vec::new();
         while let Some(token) = tokens.next_token()? {
+            let depth = open.len();
             match (token, open.last_mut()) {
-                (XmlToken::Start(element), parent)
-                    if parent.is_some() || element.name == self.element =>
-                {
+                (XmlToken::Start(element), None) if element.name == self.element => {
                     open.push(element)
+                }
+                (XmlToken::Start(mut element), Some(parent)) => {
+                    if is_inline(&element.name, depth) {
+                        element.text = std::mem::take(&mut parent.text);
+                    }
+                    open.push(element);
                 }
                 (XmlToken::Text(text), Some(element)) => element.text.push_str(&text),
                 (XmlToken::End, Some(_)) => {
@@ -111,10 +122,20 @@ impl RecordSource for XmlRecords {
     }
 }
 
+/// Returns whether an element only continues the text of its parent. It borrows that text, so that no level copies it.
+fn is_inline(name: &str, depth: usize) -> bool {
+    depth > DEPTH_MAX || matches!(name, "b" | "i" | "em" | "strong" | "span" | "sup" | "sub")
+}
+
 /// Closes the innermost element. Returns the record and its line if that was the outermost too.
 fn close_element(open: &mut Vec<OpenElement>) -> Option<(u64, NestedValue)> {
     let OpenElement { line, name, text, children } = open.pop()?;
-    let is_markup = matches!(name.as_str(), "b" | "i" | "em" | "strong" | "span" | "sup" | "sub");
+    if is_inline(&name, open.len())
+        && let Some(parent) = open.last_mut()
+    {
+        parent.text = text;
+        return None;
+    }
     let join =
         |values: Vec<_>| <[_; 1]>::try_from(values).map_or_else(NestedValue::List, |[one]| one);
     let mut fields: Vec<_> =
@@ -122,10 +143,8 @@ fn close_element(open: &mut Vec<OpenElement>) -> Option<(u64, NestedValue)> {
     if fields.is_empty() || !text.trim().is_empty() {
         fields.push((String::new(), NestedValue::Text(text.trim().to_owned())));
     }
-    let is_too_deep = open.len() > DEPTH_MAX;
     match open.last_mut() {
         None => return Some((line, NestedValue::Object(fields))),
-        Some(parent) if is_markup || is_too_deep => parent.text.push_str(&text),
         Some(parent) => parent.children.entry(name).or_default().push(NestedValue::Object(fields)),
     }
     None
@@ -136,24 +155,34 @@ impl XmlTokenizer {
         let mut reader = Reader::from_reader(input.read_text(1)?.take(RECORD_BYTES_MAX));
         reader.config_mut().expand_empty_elements = true;
         reader.config_mut().allow_dangling_amp = true;
-        Ok(Self { reader, buffer: Vec::new(), depth: 0 })
+        Ok(Self { reader, buffer: Vec::new(), depth: 0, node_count: 0 })
     }
 
     fn renew_limit(&mut self) {
         self.reader.get_mut().set_limit(RECORD_BYTES_MAX);
+        self.node_count = 0;
     }
 
     fn next_token(&mut self) -> Result<Option<XmlToken>, ReadError> {
         self.buffer.clear();
         let line = self.reader.get_ref().get_ref().line();
-        let event = self
-            .reader
-            .read_event_into(&mut self.buffer)
-            .map_err(|error| ReadError::damaged(line, error))?;
-        Ok(Some(match event {
+        let too_large =
+            |problem| ReadError::TooLarge { place: format!("the XML at line {line}"), problem };
+        let event = self.reader.read_event_into(&mut self.buffer);
+        if self.reader.get_ref().limit() == 0 || self.node_count > RECORD_NODES_MAX {
+            return Err(too_large(
+                "has a record of more than 16 MiB or 50,000 elements: close its tags, or shorten it",
+            ));
+        }
+        Ok(Some(match event.map_err(|error| ReadError::damaged(line, error))? {
+            Event::Start(_) if self.depth == NESTING_MAX => {
+                return Err(too_large("is more than 256 levels deep: close its tags"));
+            }
             Event::Start(start) => {
+                let element = open_element(line, &start);
                 self.depth += 1;
-                XmlToken::Start(open_element(line, &start))
+                self.node_count += 1 + element.children.len();
+                XmlToken::Start(element)
             }
             Event::End(_) => {
                 self.depth = self.depth.saturating_sub(1);
@@ -174,10 +203,13 @@ impl XmlTokenizer {
 }
 
 fn open_element(line: u64, start: &BytesStart<'_>) -> OpenElement {
-    let children = start.attributes().flatten().map(|attribute| {
-        let text = decode_html_entities(&attribute.value).into_owned();
-        (attribute.key.0.to_owned(), vec![NestedValue::Text(text)])
-    });
+    // The search for repeated names is quadratic if there are many.
+    let mut attributes = start.attributes();
+    let children =
+        attributes.with_checks(false).take(RECORD_NODES_MAX).flatten().map(|attribute| {
+            let text = decode_html_entities(&attribute.value).into_owned();
+            (attribute.key.0.to_owned(), vec![NestedValue::Text(text)])
+        });
     OpenElement {
         line,
         name: start.name().0.to_owned(),

@@ -1,8 +1,13 @@
 //! Tests of whole files.
 
 mod formats;
+mod limits;
 mod meanings;
+#[cfg(feature = "parquet")]
+mod parquet_times;
 mod samples;
+mod workbook_files;
+mod workbooks;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -27,6 +32,11 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
         match flag {
             "column" => read.columns.push(value.parse().unwrap()),
             "dates" => read.date_order = value.parse().ok(),
+            "sheet" => read.sheet = Some(value.to_owned()),
+            "zone" => {
+                read.time_zone =
+                    jiff::tz::TimeZone::fixed(jiff::tz::offset(value.parse().unwrap())).into()
+            }
             "kind" => options.kinds.push(value.parse().unwrap()),
             "scale" => options.scale = value.parse().ok(),
             "person" => options.person = Some(value.to_owned()),

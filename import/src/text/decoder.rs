@@ -15,7 +15,7 @@ const CHUNK_BYTES: u64 = 1 << 16;
 /// A reader of text. It takes gzip, zstd, UTF-8, UTF-16, Windows-1252, and the line ends of any system.
 pub struct TextReader {
     source: Box<dyn Read>,
-    /// The start of a character that the end of the last chunk cut.
+    /// The start of a line that the end of the last chunk cut.
     undecoded: Vec<u8>,
     chunk: Vec<u8>,
     position: usize,
@@ -24,6 +24,8 @@ pub struct TextReader {
     /// The last text ended with CR, so an LF that follows belongs to it.
     ended_with_cr: bool,
     first_legacy_line: Option<u64>,
+    /// Whether the file declares Windows-1252, or has shown bytes that are not UTF-8.
+    is_legacy: bool,
 }
 
 /// A line without its end.
@@ -51,8 +53,11 @@ impl TextReader {
                 "a zip archive, a spreadsheet or Parquet: unpack it, or save it as CSV",
             ));
         }
+        let detected = detect_encoding(&bytes.start).filter(|_| encoding.is_none());
+        // Editors convert from Windows-1252 to UTF-8 without changing the declaration.
+        let is_legacy = detected == Some(WINDOWS_1252);
         let source = DecodeReaderBytesBuilder::new()
-            .encoding(encoding.or_else(|| detect_encoding(&bytes.start)))
+            .encoding(encoding.or(detected.filter(|_| !is_legacy)))
             .bom_override(true)
             .utf8_passthru(true)
             .strip_bom(true)
@@ -65,6 +70,7 @@ impl TextReader {
             line: 1,
             ended_with_cr: false,
             first_legacy_line: None,
+            is_legacy,
         })
     }
 
@@ -110,24 +116,42 @@ impl TextReader {
         }
     }
 
-    /// Decodes what is UTF-8, and the rest as Windows-1252, because some files mix both. Returns false at the end.
+    /// Decodes each line as UTF-8 or as Windows-1252, because some files mix both. Returns false at the end.
     fn decode_chunk(&mut self) -> io::Result<bool> {
         let mut bytes = std::mem::take(&mut self.undecoded);
-        let has_more = self.source.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)? > 0;
+        let amount = self.source.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)?;
         self.chunk.clear();
         self.position = 0;
-        let mut parts = bytes.utf8_chunks().peekable();
-        while let Some(part) = parts.next() {
-            self.append_text(part.valid());
-            if has_more && parts.peek().is_none() {
-                self.undecoded = part.invalid().to_vec();
-            } else if !part.invalid().is_empty() {
-                self.first_legacy_line
-                    .get_or_insert_with(|| self.line + count_line_ends(&self.chunk));
-                self.append_text(&WINDOWS_1252.decode_without_bom_handling(part.invalid()).0);
+        if amount > 0 {
+            let Some(end) = find_chunk_end(&bytes, amount) else {
+                self.undecoded = bytes;
+                return Ok(true);
+            };
+            self.undecoded = bytes.split_off(end);
+        }
+        match str::from_utf8(&bytes) {
+            Ok(text) if !self.is_legacy || text.is_ascii() => self.append_text(text),
+            _ => {
+                self.is_legacy = true;
+                let lines = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
+                lines.for_each(|line| self.append_legacy_line(line));
             }
         }
-        Ok(has_more)
+        Ok(amount > 0)
+    }
+
+    /// Appends a line of a file that is at least partly in Windows-1252.
+    fn append_legacy_line(&mut self, line: &[u8]) {
+        // `É`, `Ü` or `ß` before a sign such as `®` is valid UTF-8, but for letters that hardly occur.
+        let is_lookalike = || line.iter().all(|byte| matches!(byte, ..0xc0 | 0xc9 | 0xdc | 0xdf));
+        match str::from_utf8(line) {
+            Ok(text) if text.is_ascii() || !is_lookalike() => self.append_text(text),
+            _ => {
+                self.first_legacy_line
+                    .get_or_insert_with(|| self.line + count_line_ends(&self.chunk));
+                self.append_text(&WINDOWS_1252.decode_without_bom_handling(line).0);
+            }
+        }
     }
 
     fn append_text(&mut self, text: &str) {
@@ -161,6 +185,20 @@ impl Read for TextReader {
     }
 }
 
+/// Returns the end of the last whole line, which lies in the last `new_count` bytes. A line over the limit is cut
+/// before its last character.
+fn find_chunk_end(bytes: &[u8], new_count: usize) -> Option<usize> {
+    let old_count = bytes.len() - new_count;
+    match memchr::memrchr2(b'\n', b'\r', bytes.get(old_count..)?) {
+        Some(at) => Some(old_count + at + 1),
+        None if bytes.len() <= LINE_BYTES_MAX => None,
+        None => {
+            let last = bytes.iter().rev().take(4).position(|byte| byte & 0xc0 != 0x80);
+            Some(bytes.len() - last.map_or(0, |back| back + 1))
+        }
+    }
+}
+
 fn count_line_ends(bytes: &[u8]) -> u64 {
     memchr::memchr_iter(b'\n', bytes).count() as u64
 }
@@ -175,7 +213,7 @@ fn detect_encoding(start: &[u8]) -> Option<&'static Encoding> {
             let (_, rest) = start.split("?>").next()?.split_once("encoding")?;
             let declared = Encoding::for_label(rest.split(['"', '\'']).nth(1)?.as_bytes())?;
             // Editors convert between these without changing the declaration.
-            (![UTF_8, UTF_16LE, UTF_16BE, WINDOWS_1252].contains(&declared)).then_some(declared)
+            (![UTF_8, UTF_16LE, UTF_16BE].contains(&declared)).then_some(declared)
         }
     }
 }
@@ -183,6 +221,23 @@ fn detect_encoding(start: &[u8]) -> Option<&'static Encoding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_line_has_one_encoding() {
+        let read = |parts: &[&[u8]]| {
+            io::read_to_string(TextReader::new(io::Cursor::new(parts.concat()), None).unwrap())
+                .unwrap()
+        };
+        let legacy = WINDOWS_1252.encode("„Weiß“\nCAFÉ®\n").0;
+        assert_eq!(
+            read(&["zoë\n".as_bytes(), &legacy, "Стол".as_bytes()]),
+            "zoë\n„Weiß“\nCAFÉ®\nСтол"
+        );
+        let feed = read(&[b"<?xml encoding='ISO-8859-1'?>\nCAF\xc9\xae\n", "zoë".as_bytes()]);
+        assert!(feed.ends_with("CAFÉ®\nzoë"), "{feed}");
+        let long = "€".repeat(LINE_BYTES_MAX / 2);
+        assert!(read(&[long.as_bytes()]) == long);
+    }
 
     #[test]
     fn the_end_of_a_chunk_can_fall_anywhere() {

@@ -8,4 +8,4 @@ mod unpack;
 pub(crate) use decoder::LINE_BYTES_MAX;
 pub use decoder::{TextLine, TextReader};
 pub use rows::{RowProblem, RowSplitter, Separator};
-pub(crate) use unpack::{Container, unpack_bytes};
+pub(crate) use unpack::{Container, UNPACKED_BYTES_FREE, UNPACKED_RATIO_MAX, unpack_bytes};

@@ -14,6 +14,8 @@ pub(super) enum QuoteState {
     TextAfterQuote,
     /// The last quoted value has no closing quote.
     Open,
+    /// Both: no further line can mend the row.
+    OpenAfterText,
 }
 
 /// Splits a row at `separator` into `values`. `escape` is the character in front of a quote that belongs to a value: a
@@ -33,7 +35,8 @@ pub(super) fn split_row(
         if let Some(text) = quoted {
             match read_quoted(text, escape, &mut value) {
                 Some(after) => rest = after,
-                None => return QuoteState::Open,
+                None if state == QuoteState::Closed => return QuoteState::Open,
+                None => return QuoteState::OpenAfterText,
             }
         }
         let (text, next) = match rest.split_once(separator) {
@@ -87,6 +90,7 @@ mod tests {
             (r#"a "b" c;"#, '"', &["a \"b\" c", ""], QuoteState::Closed),
             (r#""a" b;c"#, '"', &["a b", "c"], QuoteState::TextAfterQuote),
             (r#"a;"b;c"#, '"', &["a"], QuoteState::Open),
+            (r#""a" b;"c"#, '"', &["a b"], QuoteState::OpenAfterText),
             ("", '"', &[""], QuoteState::Closed),
         ] {
             let mut values = StringRecord::new();

@@ -8,6 +8,10 @@ use crate::ReadError;
 
 /// The most lines of one row. Descriptions of products can have hundreds.
 const ROW_LINES_MAX: usize = 2000;
+/// The most rows that may try to join one line. It keeps the time linear, whatever the quotes.
+const JOIN_ATTEMPTS_MAX: u8 = 3;
+/// The characters in front of a quote that belongs to a value.
+const ESCAPES: [char; 2] = ['"', '\\'];
 
 /// The text between the columns of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,8 +70,8 @@ pub struct RowSplitter {
     width_min: usize,
     width_max: usize,
     cells: StringRecord,
-    /// Lines to read again, the next one last.
-    returned: Vec<TextLine>,
+    /// Lines to read again, the next one last. Each has the number of rows that tried to join it.
+    returned: Vec<(TextLine, u8)>,
 }
 
 impl RowSplitter {
@@ -103,7 +107,7 @@ impl RowSplitter {
     /// # Errors
     /// [`ReadError::Damaged`].
     pub fn next_row(&mut self) -> Result<Option<(u64, Option<RowProblem>)>, ReadError> {
-        while let Some(line) = self.next_line()? {
+        while let Some((line, _)) = self.next_line()? {
             let problem = self.parse_row(&line)?;
             let is_split = matches!(problem, None | Some(RowProblem::WrongWidth(..)));
             // Spreadsheets append rows that have separators only.
@@ -114,8 +118,11 @@ impl RowSplitter {
         Ok(None)
     }
 
-    fn next_line(&mut self) -> Result<Option<TextLine>, ReadError> {
-        self.returned.pop().map_or_else(|| self.text.next_line(), |line| Ok(Some(line)))
+    fn next_line(&mut self) -> Result<Option<(TextLine, u8)>, ReadError> {
+        match self.returned.pop() {
+            None => Ok(self.text.next_line()?.map(|line| (line, 0))),
+            line => Ok(line),
+        }
     }
 
     fn parse_row(&mut self, line: &TextLine) -> Result<Option<RowProblem>, ReadError> {
@@ -132,7 +139,9 @@ impl RowSplitter {
         if separator == '\t' {
             // In many tables with tabs, quotes belong to the text.
             Separator::Plain("\t").split_line(&line.text, &mut self.cells);
-        } else if split_row(&line.text, separator, '"', &mut self.cells) == QuoteState::Open {
+        } else if let QuoteState::Open | QuoteState::OpenAfterText =
+            split_row(&line.text, separator, '"', &mut self.cells)
+        {
             return Ok(Some(RowProblem::OpenQuote));
         }
         Ok(self.check_width())
@@ -140,7 +149,7 @@ impl RowSplitter {
 
     /// Splits a row, with either way of escaping quotes. Returns whether its quotes are closed and its columns complete.
     fn split_whole_row(&mut self, text: &str, separator: char) -> bool {
-        ['"', '\\'].into_iter().any(|escape| {
+        ESCAPES.into_iter().any(|escape| {
             split_row(text, separator, escape, &mut self.cells) == QuoteState::Closed
                 && self.check_width().is_none()
         })
@@ -150,28 +159,39 @@ impl RowSplitter {
     fn join_lines(&mut self, first: &TextLine, separator: char) -> Result<bool, ReadError> {
         let width = self.width_max;
         let is_tab_row = |text: &str| separator == '\t' && text.split('\t').count() == width;
+        let starts_as_tab_row = is_tab_row(&first.text);
+        // Each way of escaping that leaves a value open, with the number of columns before that value.
+        let mut readings: Vec<(char, usize)> = Vec::new();
+        for escape in ESCAPES {
+            if split_row(&first.text, separator, escape, &mut self.cells) == QuoteState::Open {
+                readings.push((escape, self.cells.len()));
+            }
+        }
         let (mut text, mut taken) = (first.text.clone(), Vec::new());
-        let mut state = split_row(&text, separator, '"', &mut self.cells);
-        while state == QuoteState::Open
+        while !readings.is_empty()
             && taken.len() < ROW_LINES_MAX
-            && text.len() < LINE_BYTES_MAX
-            && let Some(line) = self.next_line()?
+            && let Some((line, attempts)) = self.next_line()?
         {
-            text.push('\n');
-            text.push_str(&line.text);
-            let is_own_row = is_tab_row(&first.text) && is_tab_row(&line.text);
-            let can_close =
-                line.text.contains("\\\"") || line.text.replace("\"\"", "").contains('"');
-            taken.push(line);
-            if is_own_row {
+            if attempts == JOIN_ATTEMPTS_MAX
+                || text.len() + line.text.len() >= LINE_BYTES_MAX
+                || starts_as_tab_row && is_tab_row(&line.text)
+            {
+                self.returned.push((line, attempts));
                 break;
             }
-            if can_close && self.split_whole_row(&text, separator) {
+            text.extend(["\n", &line.text]);
+            // The line starts inside a value. With a quote in front, it can be split without the lines before it.
+            let (continuation, mut is_closed) = (format!("\"{}", line.text), false);
+            readings.retain_mut(|(escape, columns)| {
+                let state = split_row(&continuation, separator, *escape, &mut self.cells);
+                is_closed |= state == QuoteState::Closed;
+                *columns += self.cells.len();
+                state == QuoteState::Open && *columns < width
+            });
+            if is_closed && self.split_whole_row(&text, separator) {
                 return Ok(true);
             }
-            if can_close {
-                state = split_row(&text, separator, '"', &mut self.cells);
-            }
+            taken.push((line, attempts + 1));
         }
         self.returned.extend(taken.into_iter().rev());
         Ok(false)

@@ -1,13 +1,39 @@
 //! Recognises a file by its first bytes, whatever its name, and undoes gzip and zstd.
 
-use std::io::{self, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 
-use flate2::read::MultiGzDecoder;
+use flate2::bufread::MultiGzDecoder;
 
 use crate::ReadError;
 
 /// The number of bytes that tell a file's container and encoding.
 const START_BYTES: u64 = 512;
+/// The most that packed bytes may grow. One repeated byte grows 1,000 times or more.
+pub(crate) const UNPACKED_RATIO_MAX: u64 = 250;
+/// The bytes that may exceed that ratio.
+pub(crate) const UNPACKED_BYTES_FREE: u64 = 2 << 20;
+
+/// A decoder that fails as soon as its bytes grow by more than [`UNPACKED_RATIO_MAX`].
+struct BoundedDecoder<D> {
+    decoder: D,
+    /// Returns `u64::MAX` less the packed bytes so far.
+    read_limit: fn(&D) -> u64,
+    unpacked_bytes: u64,
+}
+
+impl<D: Read> Read for BoundedDecoder<D> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let amount = self.decoder.read(buffer)?;
+        self.unpacked_bytes += amount as u64;
+        let packed_bytes = u64::MAX - (self.read_limit)(&self.decoder);
+        if self.unpacked_bytes > UNPACKED_BYTES_FREE + UNPACKED_RATIO_MAX * packed_bytes {
+            return Err(io::Error::other(
+                "it unpacks to more than 250 times its size; if that is right, unpack it first",
+            ));
+        }
+        Ok(amount)
+    }
+}
 
 /// A stream of bytes whose start is known.
 pub(crate) struct UnpackedBytes {
@@ -28,14 +54,25 @@ pub(crate) enum Container {
 
 pub(crate) fn unpack_bytes(reader: impl Read + 'static) -> Result<UnpackedBytes, ReadError> {
     let outer = peek_start(reader, false)?;
+    let count_bytes = |reader: Box<dyn Read>| BufReader::new(reader).take(u64::MAX);
     match outer.start.as_slice() {
-        [0x1f, 0x8b, ..] => peek_start(MultiGzDecoder::new(outer.reader), true),
+        [0x1f, 0x8b, ..] => peek_decoder(MultiGzDecoder::new(count_bytes(outer.reader)), |gzip| {
+            gzip.get_ref().limit()
+        }),
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            zstd::Decoder::new(outer.reader).and_then(|inner| peek_start(inner, true))
+            zstd::Decoder::with_buffer(count_bytes(outer.reader))
+                .and_then(|inner| peek_decoder(inner, |zstd| zstd.get_ref().limit()))
         }
         _ => Ok(outer),
     }
     .map_err(|error| ReadError::damaged(1, error))
+}
+
+fn peek_decoder<D: Read + 'static>(
+    decoder: D,
+    read_limit: fn(&D) -> u64,
+) -> io::Result<UnpackedBytes> {
+    peek_start(BoundedDecoder { decoder, read_limit, unpacked_bytes: 0 }, true)
 }
 
 fn peek_start(mut reader: impl Read + 'static, was_packed: bool) -> io::Result<UnpackedBytes> {

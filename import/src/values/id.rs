@@ -8,7 +8,7 @@ use crate::formats::Table;
 /// The longest id that the cluster takes.
 const ID_BYTES_MAX: usize = 128;
 /// Texts that stand in for an id that is missing.
-const PLACEHOLDERS: [&str; 13] = [
+const PLACEHOLDERS: [&str; 11] = [
     "n/a",
     "none",
     "-",
@@ -19,9 +19,7 @@ const PLACEHOLDERS: [&str; 13] = [
     "unknown",
     "#N/A",
     "#NV",
-    "#REF!",
-    "#VALUE!",
-    "#DIV/0!",
+    "#GETTING_DATA",
 ];
 
 /// The parser of one column of ids.
@@ -85,7 +83,9 @@ pub(crate) fn unwrap_id(cell: &str) -> Option<&str> {
     let marked =
         || cell.strip_prefix('\'').filter(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     let id = present_value(quoted.or_else(marked).unwrap_or(cell))?;
-    (!PLACEHOLDERS.iter().any(|word| word.eq_ignore_ascii_case(id))).then_some(id)
+    // The other errors of spreadsheets look like `#NAME?` or `#WERT!` in every language.
+    let is_error = id.starts_with('#') && id.ends_with(['!', '?']);
+    (!is_error && !PLACEHOLDERS.iter().any(|word| word.eq_ignore_ascii_case(id))).then_some(id)
 }
 
 /// Returns whether an id looks like `257,001`. The app may know it without the marks.
