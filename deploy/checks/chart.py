@@ -22,7 +22,8 @@ TWO_REGIONS = {
         },
     ],
     "identity": {"storageClass": "encrypted"},
-    "router": {"service": {"type": "LoadBalancer"}},
+    "node": {"filesSecret": "vault", "shareMachines": True},
+    "router": {"filesSecret": "console", "service": {"type": "LoadBalancer"}},
     "networkPolicy": {"monitoring": [], "operators": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]},
     "monitoring": {"serviceMonitor": True, "rules": (DEPLOY / "monitoring/alerts.yml").read_text()},
 }
@@ -95,7 +96,30 @@ def check_placement(resources: list[Resource]) -> None:
         assert ports == expected, f"{direction} of a {role} of {domain}: {ports}, not {expected}"
 
 
+def render_pod(values: dict[str, Any], name: str) -> Resource:
+    sets = {
+        each["metadata"]["name"]: each for each in render(values) if "apps/" in each["apiVersion"]
+    }
+    pod: Resource = sets[name]["spec"]["template"]["spec"]
+    return pod
+
+
+def check_pods() -> None:
+    delay = {"name": "BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS", "value": "5000"}
+    for tag, knows_delay in (("", True), ("0.1.0", False)):
+        values = {"image": {"tag": tag}, "router": {"env": {"RUST_LOG": "info"}}}
+        [router] = render_pod(values, "eu-west-router")["containers"]
+        assert (delay in router["env"]) == knows_delay, f"the tag {tag!r} gets {router['env']}"
+    for name, secret in (("eu-west", "vault"), ("eu-west-router", "console")):
+        pod = render_pod(TWO_REGIONS, name)
+        volume = {"name": "files", "secret": {"secretName": secret, "defaultMode": 0o440}}
+        assert volume in pod["volumes"], f"{name} lacks {volume}"
+        assert "files" in [mount["name"] for mount in pod["containers"][0]["volumeMounts"]]
+        assert "affinity" not in pod, f"the pods of {name} must be able to share machines"
+
+
 def main() -> None:
+    check_pods()
     for values in ({}, TWO_REGIONS):
         resources = render(values)
         check_schemas(resources)

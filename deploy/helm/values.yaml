@@ -28,17 +28,27 @@ hostSuffix: ""
 identity: {size: 1Gi, storageClass: ""}
 
 node:
+  # Each node of the domain needs a machine of its own. Set this only for trials: one machine may then hold a quorum.
+  shareMachines: false
+  # To change a size later, follow "Grow a disk" in docs/deploy.md.
   data: {size: 20Gi, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
   # Settings as variables. Example: {BAILIWICK_NODE_LEARNING__EVERY_HOURS: "24"}
   env: {BAILIWICK_LOG_FORMAT: json}
+  # A Secret whose keys become files in /run/secrets/files/, for example Vault's token.
+  filesSecret: ""
   tolerations: []
 
 router:
   resources:
     requests: {cpu: 250m, memory: 256Mi}
-  env: {BAILIWICK_LOG_FORMAT: json}
+  env:
+    BAILIWICK_LOG_FORMAT: json
+    # Kubernetes still sends connections for a moment after SIGTERM. Keep this below 10000: the pod has 20 s to stop.
+    BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS: "5000"
+  # A Secret whose keys become files in /run/secrets/files/, for example the console's client secret.
+  filesSecret: ""
   tolerations: []
   # The public port, in one Service for each region. It speaks clear text, so put a proxy with TLS before it.
   service: {type: ClusterIP, port: 80, annotations: {}}

@@ -14,6 +14,39 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickProcessDown, eval_time: 1m, exp_alerts: []}
+  - name: BailiwickProcessMissing
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="bad", job="bailiwick-node"}', values: 1 1 stale}
+      - {series: 'up{instance="router", job="bailiwick-router"}', values: 0 0 stale}
+      - {series: 'up{instance="down", job="bailiwick-node"}', values: 0x130}
+      - {series: 'up{instance="moved", job="bailiwick-node", machine="a"}', values: 1 1 stale}
+      - {series: 'up{instance="moved", job="bailiwick-node", machine="b"}', values: _x4 1x130}
+      - {series: 'up{instance="other", job="other"}', values: 1 1 stale}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickProcessMissing", alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+          - {labels: '{instance="router"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickProcessMissing, eval_time: 6m, exp_alerts: []}
+  - name: BailiwickJobMissing
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="leaves", job="bailiwick-node"}', values: 0x9 stale}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="BailiwickJobMissing", alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{job="bailiwick-router"}', value: 1}
+      - expr: count by (job) (ALERTS{alertname="BailiwickJobMissing", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{job="bailiwick-node"}', value: 1}
+          - {labels: '{job="bailiwick-router"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickJobMissing, eval_time: 4m, exp_alerts: []}
   - name: BailiwickNodeNotReady
     interval: 1m
     input_series:

@@ -9,6 +9,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           runbook: docs/runbook.md#bailiwickprocessdown
+      # A pending pod has no address. It leaves the targets, and so has no `up`.
+      - alert: BailiwickProcessMissing
+        expr: |
+          group by (job, instance) (max_over_time(up{job=~"bailiwick-(node|router)"}[1d]))
+          unless on (job, instance) up
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is no longer among the targets of Prometheus"
+          runbook: docs/runbook.md#bailiwickprocessmissing
+      - alert: BailiwickJobMissing
+        expr: absent(up{job="bailiwick-node"}) or absent(up{job="bailiwick-router"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no target in the job {{ $labels.job }}"
+          runbook: docs/runbook.md#bailiwickjobmissing
       - alert: BailiwickNodeNotReady
         expr: bailiwick_ready == 0
         for: 5m

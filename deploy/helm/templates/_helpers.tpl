@@ -18,6 +18,22 @@ bailiwick-{{ .Values.domain }}
 {{- toJson $labels }}
 {{- end }}
 
+{{/*
+The reason why Kubernetes must not restart the nodes, or nothing. It would roll all regions at once, and a group has
+a voter in each. Within a region it stops the highest pod even while a lower one is down.
+*/}}
+{{- define "bailiwick.manualRestartReason" -}}
+{{- if gt (len .Values.regions) 1 -}}
+The domain has several regions
+{{- else }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (first .Values.regions).name }}
+{{- if lt (int .status.readyReplicas) (int .spec.replicas) -}}
+A node is not ready
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* A volume claim. Takes a list: its name and its values. */}}
 {{- define "bailiwick.claim" -}}
 - metadata: {name: {{ first . }}}

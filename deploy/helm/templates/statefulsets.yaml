@@ -3,6 +3,11 @@
 {{- $isNode := eq $role "node" }}
 {{- $values := get $.Values $role }}
 {{- $labels := include "bailiwick.labels" (list $ $role $region.name) }}
+{{- $env := $values.env | default dict }}
+{{- /* The images of 0.1 and 0.2 both have this tag. They refuse settings that they don't know. */}}
+{{- if eq $.Values.image.tag "0.1.0" }}
+{{- $env = omit $env "BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS" }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -15,9 +20,11 @@ spec:
   # A node is not ready without a quorum, so no pod may wait for another.
   podManagementPolicy: Parallel
   minReadySeconds: 10
-  {{- if and $isNode (gt (len $.Values.regions) 1) }}
-  # Kubernetes would roll all regions at once, and a group has a voter in each.
-  updateStrategy: {type: OnDelete}
+  {{- if and $isNode (include "bailiwick.manualRestartReason" $) }}
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
+  # These are the defaults. OnDelete forbids `rollingUpdate`, and Helm removes only fields that it has set.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   {{- end }}
   selector:
     matchLabels: {{ $labels }}
@@ -32,10 +39,19 @@ spec:
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
       nodeSelector: {{ toJson ($region.nodeSelector | default dict) }}
       tolerations: {{ toJson ($values.tolerations | default list) }}
+      {{- if and $isNode (not $values.shareMachines) }}
+      # A machine with two voters would take a quorum with it. A group's voters stand in all regions.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: {{ include "bailiwick.labels" (list $ $role) }}}
+      {{- end }}
+      # The skew counts tainted machines too, so DoNotSchedule would leave pods pending.
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {{ $labels }}}
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -62,7 +78,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            {{- range $name, $value := $values.env }}
+            {{- range $name, $value := $env }}
             - {name: {{ quote $name }}, value: {{ quote $value }}}
             {{- end }}
           ports:
@@ -100,9 +116,16 @@ spec:
             {{- if $isNode }}
             - {name: data, mountPath: /var/lib/bailiwick}
             {{- end }}
+            {{- if $values.filesSecret }}
+            - {name: files, mountPath: /run/secrets/files, readOnly: true}
+            {{- end }}
       volumes:
         - {name: invitations, secret: {secretName: {{ include "bailiwick.secret" $ | quote }}}}
         - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 64Mi}}
+        {{- with $values.filesSecret }}
+        # Root owns the files, so the process reads them through its group: 288 is the mode 0440.
+        - {name: files, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- end }}
   volumeClaimTemplates:
     {{- include "bailiwick.claim" (list "identity" $.Values.identity) | nindent 4 }}
     {{- if $isNode }}
