@@ -56,8 +56,7 @@ class Bailiwick:
         folder.mkdir(exist_ok=True)
         self.login = Login(folder)
         if is_new:
-            issuer = ["--issuer", Login.ISSUER, "--jwks", self.login.jwks]
-            self.operate("init", "--cluster", "shop", *issuer)
+            self.operate("init", "--cluster", "shop", *self.login.init_options())
         self.processes = [
             self.start(stack, "node", "--port", NODE_PORT),
             self.start(stack, "router", "--port", ROUTER_PORT, "--location", "US-CA"),
@@ -108,6 +107,7 @@ class Bailiwick:
             ]
             self.send_lines("PUT", lines)
             mark.touch()
+        eventually(lambda: self.read_metric("index_pending") < len(catalog.prices) / 500, 3600)
         eventually(lambda: self.processes[0].cpu_percent(5) < 20, 3600)
         self.connection.close()
 

@@ -12,9 +12,10 @@ use bailiwick_core::ranking::{
 use parking_lot::Mutex;
 use roaring::{MultiOps as _, RoaringBitmap};
 
+use super::number_column::NumberColumn;
+
 /// The most filters whose bitmaps are kept. Each change of an item checks it against all of them.
 const KEPT_FILTERS_MAX: usize = 64;
-const BLOCK_ROWS: usize = 64;
 
 /// The available rows that pass a filter.
 #[derive(Clone)]
@@ -67,8 +68,7 @@ pub struct AttributeCounts {
 #[derive(Default)]
 struct Column {
     rows_by_text: HashMap<Box<str>, RoaringBitmap>,
-    /// The numbers of 64 rows a block. A row without one has NaN. An attribute of few items needs few blocks.
-    number_blocks: BTreeMap<usize, Box<[f64; BLOCK_ROWS]>>,
+    numbers: NumberColumn,
     counts: AttributeCounts,
 }
 
@@ -80,7 +80,7 @@ impl Column {
         }
         if let Some(number) = value.to_number() {
             self.counts.numbers += 1;
-            self.set_number(row, number);
+            self.numbers.set_number(row, Some(number));
         }
     }
 
@@ -94,30 +94,12 @@ impl Column {
         }
         if value.to_number().is_some() {
             self.counts.numbers -= 1;
-            self.set_number(row, f64::NAN);
+            self.numbers.set_number(row, None);
         }
-    }
-
-    fn set_number(&mut self, row: RowId, number: f64) {
-        let block = self.number_blocks.entry(row as usize / BLOCK_ROWS);
-        let block = block.or_insert_with(|| Box::new([f64::NAN; BLOCK_ROWS]));
-        block.get_mut(row as usize % BLOCK_ROWS).into_iter().for_each(|own| *own = number);
     }
 
     fn find_any(&self, texts: &[String]) -> RoaringBitmap {
         texts.iter().filter_map(|text| self.rows_by_text.get(text.as_str())).union()
-    }
-
-    fn find_range(&self, [min, max]: [f64; 2]) -> RoaringBitmap {
-        let mut bytes = Vec::new();
-        for (number, block) in &self.number_blocks {
-            let bits = (0..)
-                .zip(&**block)
-                .map(|(bit, own)| u64::from((min <= *own) & (*own <= max)) << bit);
-            bytes.resize(number * BLOCK_ROWS / 8, 0);
-            bytes.extend(bits.fold(0, |word, bit| word | bit).to_le_bytes());
-        }
-        RoaringBitmap::from_lsb0_bytes(0, &bytes)
     }
 
     fn retain_passing(&self, condition: &AttributeCondition, rows: &mut RoaringBitmap) {
@@ -127,7 +109,7 @@ impl Column {
         condition.all.chunks(1).for_each(|text| *rows &= self.find_any(text));
         *rows -= self.find_any(&condition.not);
         if let Some(range) = condition.range.filter(|_| !rows.is_empty()) {
-            *rows &= self.find_range(range);
+            *rows &= self.numbers.find_range(range);
         }
     }
 }

@@ -49,8 +49,6 @@ pub(super) struct CatalogState {
     pub(super) lists: Option<RowBinding<ServedLists>>,
     pub(super) applied_index: u64,
     pub(super) item_count: usize,
-    /// The number of rows loaded at the start. The index must have room for them before its first merge.
-    pub(super) initial_rows: usize,
 }
 
 /// A row in the order of publication, the latest first. A hash orders the rows of one date, and not their ids.
@@ -115,11 +113,8 @@ impl CatalogState {
         if self.item_index.as_ref().is_some_and(|index| index.space().dimensions == dimensions) {
             return;
         }
-        let default = IndexOptions::default();
-        let options = IndexOptions {
-            unmerged_max: default.unmerged_max.max(self.initial_rows).max(self.item_count),
-            ..default
-        };
+        // A committed vector can't be refused, however far an upload is ahead of the merges.
+        let options = IndexOptions { unmerged_max: usize::MAX, ..IndexOptions::default() };
         let index = rows::row_to_space(row).and_then(|space| LiveIndex::new(space, options));
         match index {
             Ok(index) => self.replace_index(index),
@@ -335,11 +330,10 @@ mod tests {
         assert_eq!(counts(&state), [1, 1, 2, 0]);
     }
 
-    /// All rows that are loaded at a start are indexed, however many they are.
     #[test]
-    fn a_large_catalogue_has_room_when_it_is_read() {
+    fn an_upload_that_outruns_the_merges_loses_no_vector() {
         let most = IndexOptions::default().unmerged_max;
-        let mut state = CatalogState { initial_rows: most + 10, ..CatalogState::default() };
+        let mut state = CatalogState::default();
         let space = VectorSpace::new("default", 2, Metric::Cosine).unwrap();
         state.apply_row(SPACE_KEY, Some(&space_to_row(&space).encode_to_vec().into()));
         let index = state.item_index.unwrap();

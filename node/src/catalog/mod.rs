@@ -6,6 +6,7 @@ mod index_manifest;
 mod inner;
 mod item_changes;
 mod machine;
+mod number_column;
 mod proof_check;
 pub(crate) mod read;
 mod recency;

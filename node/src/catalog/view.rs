@@ -86,7 +86,7 @@ impl ItemCatalog {
     /// Creates a catalog of these items without a Raft group, for benchmarks. Invalid items are left out.
     #[must_use]
     pub fn standalone(space: Option<&VectorSpace>, items: Vec<v1::Item>) -> Self {
-        let mut state = CatalogState { initial_rows: items.len(), ..CatalogState::default() };
+        let mut state = CatalogState::default();
         if let Some(space) = space {
             state.open_vector_space(rows::space_to_row(space));
         }
@@ -109,8 +109,7 @@ impl ItemCatalog {
 
     /// Reads the catalog again from the group's rows. After an error, the catalog is as before.
     pub(super) fn reload(&self, reader: &StateReader, applied: u64) -> Result<(), StoreError> {
-        let room = usize::try_from(reader.applied_state().rows).unwrap_or(usize::MAX);
-        let mut fresh = CatalogState { initial_rows: room, ..CatalogState::default() };
+        let mut fresh = CatalogState::default();
         for key in [SPACE_KEY, GENERATION_KEY] {
             if let Some(value) = reader.get(key)? {
                 fresh.apply_row(key, Some(&value));

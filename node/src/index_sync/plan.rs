@@ -12,6 +12,8 @@ const REMAINING_BACKLOG_MAX: (usize, usize) = (3, 4);
 /// it. The sum is about four times what a build takes on an idle machine.
 const WAIT_BASE: Duration = Duration::from_secs(30);
 const WAIT_PER_ROW: Duration = Duration::from_millis(4);
+/// With this many unmerged rows, a node waits no longer.
+const WAITING_ROWS_MAX: usize = 1 << 17;
 
 /// The outcome of an attempt to import a generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,8 +42,8 @@ pub(super) struct IndexStatus {
     pub(super) unmerged_changes: usize,
     /// The number of live rows.
     pub(super) live_rows: usize,
-    /// The mutable part is half full. It can't take many more rows without a merge.
-    pub(super) is_half_full: bool,
+    /// The number of rows in the mutable part, which every search scans.
+    pub(super) unmerged_rows: usize,
     /// This node leads the catalog group.
     pub(super) is_leader: bool,
     /// The latest published generation.
@@ -78,7 +80,9 @@ pub(super) fn next_action(status: &IndexStatus) -> SyncAction {
         Some(None) => SyncAction::Import,
         _ if status.is_leader => SyncAction::BuildAndPublish,
         Some(Some(AttemptOutcome::Failed)) => SyncAction::Build,
-        _ if status.is_half_full || status.waited >= wait_limit(status.unmerged_changes) => {
+        _ if status.unmerged_rows >= WAITING_ROWS_MAX
+            || status.waited >= wait_limit(status.unmerged_changes) =>
+        {
             SyncAction::Build
         }
         _ => SyncAction::Wait,
@@ -105,7 +109,7 @@ mod tests {
         is_merge_due: true,
         unmerged_changes: 10_000,
         live_rows: 10_000,
-        is_half_full: false,
+        unmerged_rows: 0,
         is_leader: false,
         published: None,
         waited: Duration::ZERO,
@@ -126,7 +130,7 @@ mod tests {
         check(SEEN, SyncAction::Wait);
         check(IndexStatus { waited: Duration::from_secs(69), ..SEEN }, SyncAction::Wait);
         check(IndexStatus { waited: Duration::from_secs(70), ..SEEN }, SyncAction::Build);
-        check(IndexStatus { is_half_full: true, ..SEEN }, SyncAction::Build);
+        check(IndexStatus { unmerged_rows: WAITING_ROWS_MAX, ..SEEN }, SyncAction::Build);
     }
 
     #[test]

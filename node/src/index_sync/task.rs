@@ -100,7 +100,7 @@ impl SyncState {
             is_merge_due,
             unmerged_changes: index.unmerged_changes(),
             live_rows: index.len(),
-            is_half_full: index.is_half_full(),
+            unmerged_rows: index.unmerged_len(),
             is_leader,
             published: rows.map(|rows| PublishedGeneration { rows, outcome }),
             waited: self.waiting_since.map_or(Duration::ZERO, |since| since.elapsed()),
