@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::places::find_country_code;
 use bailiwick_core::policy::{AgeAssurance, AgeBand, Service};
 use serde_json::{Map, Value};
 
@@ -11,8 +12,9 @@ use super::settings::IssuerRules;
 use super::{ClientApp, TokenRefusal, TokenScope, VerifiedToken};
 
 /// The claims that an issuer may call by other names.
-pub(super) const RENAMABLE_CLAIMS: [&str; 9] = [
+pub(super) const RENAMABLE_CLAIMS: [&str; 10] = [
     "sub",
+    "aud",
     "home",
     "azp",
     "scope",
@@ -26,7 +28,7 @@ pub(super) const RENAMABLE_CLAIMS: [&str; 9] = [
 type ClaimResult<T> = Result<T, TokenRefusal>;
 
 /// The claims of a token, not yet checked.
-pub(super) struct TokenClaims(Map<String, Value>);
+pub(super) struct TokenClaims(pub(super) Map<String, Value>);
 
 impl TokenClaims {
     pub(super) fn new(found: Map<String, Value>) -> Self {
@@ -40,24 +42,39 @@ impl TokenClaims {
         found.as_str().and_then(|text| text.parse().ok()).ok_or(malformed)
     }
 
+    /// Returns whether `sub` is read, although it is an address beside a lasting id, as in Okta's tokens.
+    pub(super) fn has_changing_subject(&self, rules: &IssuerRules) -> bool {
+        let is_address = |sub: &Value| sub.as_str().is_some_and(|sub| sub.contains('@'));
+        self.0.contains_key("uid")
+            && self.0.get("sub").is_some_and(is_address)
+            && !rules.claim_names.contains_key("sub")
+    }
+
     /// Checks the claims by the rules of their issuer.
     pub(super) fn check(&self, rules: &IssuerRules, now: UnixMillis) -> ClaimResult<VerifiedToken> {
         let claims = ClaimReader { claims: &self.0, rules };
-        claims.check_audience(&rules.audience)?;
+        claims.check_audience()?;
         let expires = check_lifetime(&claims, now)?;
         let text = "it must have 1 to 128 bytes and no control characters";
         let child: Option<Subject> = claims.parse_claim("child", text)?;
         let verified = VerifiedToken {
             issuer: rules.users_of.clone().map_or_else(|| self.issuer(), Ok)?,
+            signer: self.issuer()?,
+            homes: rules.homes.clone(),
             subject: require_claim("sub", claims.parse_claim("sub", text)?)?,
             home: claims.home()?,
             app: claims.client_app()?,
             age_band: claims.age_band(child.is_some())?,
             age_assurance: claims.age_assurance(child.is_some())?,
             scopes: claims.scopes()?,
+            issued_by: (claims.get_unix_seconds("iat")?)
+                .map(|seconds| UnixMillis(seconds.cast_signed().saturating_mul(1000)).plus_ms(999)),
             child,
             expires,
         };
+        if !verified.may_speak_for(&verified.home) {
+            return Err(TokenRefusal::Home);
+        }
         // A token that names a child speaks for that child. So it needs the scope, even if the child itself holds it.
         if verified.child.is_some() && !verified.scopes.contains(&TokenScope::Guardian) {
             let problem = "it needs the scope `guardian`";
@@ -68,13 +85,13 @@ impl TokenClaims {
 }
 
 /// Reads claims under the names that their issuer gives them.
-struct ClaimReader<'a> {
-    claims: &'a Map<String, Value>,
-    rules: &'a IssuerRules,
+pub(super) struct ClaimReader<'a> {
+    pub(super) claims: &'a Map<String, Value>,
+    pub(super) rules: &'a IssuerRules,
 }
 
 impl ClaimReader<'_> {
-    fn get_value(&self, claim: &str) -> Option<&Value> {
+    pub(super) fn get_value(&self, claim: &str) -> Option<&Value> {
         let get = |name: &str| self.claims.get(name).filter(|value| !value.is_null());
         let Some(name) = self.rules.claim_names.get(claim) else {
             let other_names: &[&str] = match claim {
@@ -84,18 +101,23 @@ impl ClaimReader<'_> {
             };
             return get(claim).or_else(|| other_names.iter().find_map(|name| get(name)));
         };
-        // A name with dots is an address such as `https://example.org/home`, or a path such as `address.country`.
-        get(name).or_else(|| {
-            let (first, rest) = name.split_once('.')?;
-            rest.split('.').try_fold(get(first)?, |value, step| value.get(step))
-        })
+        follow_path(self.claims, name)
     }
 
+    /// Returns a claim that is one text, or a list of one. An empty text counts as absent.
     fn get_text(&self, claim: &'static str) -> ClaimResult<Option<&str>> {
-        match self.get_value(claim) {
-            None | Some(Value::Null) => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text)),
-            Some(_) => Err(TokenRefusal::Malformed { claim, problem: "a text is due" }),
+        let values = match self.get_value(claim) {
+            Some(Value::Array(list)) => list.as_slice(),
+            other => other.map(std::slice::from_ref).unwrap_or_default(),
+        };
+        match values {
+            [] => Ok(None),
+            // Without its child, a guardian's token would speak for the guardian.
+            [Value::String(text)] if text.is_empty() && !matches!(claim, "sub" | "child") => {
+                Ok(None)
+            }
+            [Value::String(text)] => Ok(Some(text)),
+            _ => Err(TokenRefusal::Malformed { claim, problem: "a text is due" }),
         }
     }
 
@@ -121,13 +143,15 @@ impl ClaimReader<'_> {
         }
     }
 
-    fn check_audience(&self, wanted: &str) -> ClaimResult<()> {
-        let named = match self.get_value("aud") {
-            None | Some(Value::Null) => return Err(TokenRefusal::Missing { claim: "aud" }),
-            Some(Value::Array(list)) => list.iter().any(|one| one.as_str() == Some(wanted)),
-            Some(one) => one.as_str() == Some(wanted),
+    fn check_audience(&self) -> ClaimResult<()> {
+        let named = match require_claim("aud", self.get_value("aud"))? {
+            Value::Array(list) => list.as_slice(),
+            one => std::slice::from_ref(one),
         };
-        if named { Ok(()) } else { Err(TokenRefusal::Audience { expected: wanted.to_owned() }) }
+        match self.rules.audiences.iter().any(|wanted| named.iter().any(|one| one == wanted)) {
+            true => Ok(()),
+            false => Err(TokenRefusal::Audience { expected: self.rules.audiences.join("` or `") }),
+        }
     }
 
     /// Returns the age band of the user that the token is about.
@@ -147,7 +171,7 @@ impl ClaimReader<'_> {
     fn age_assurance(&self, has_child: bool) -> ClaimResult<AgeAssurance> {
         let claim = if has_child { "child_age_assurance" } else { "age_assurance" };
         match self.get_text(claim)? {
-            None | Some("") => Ok(AgeAssurance::Declared),
+            None => Ok(AgeAssurance::Declared),
             Some(text) => text.parse().map_err(|_| TokenRefusal::Malformed {
                 claim,
                 problem: "allowed: none, declared, estimated, verified",
@@ -155,23 +179,36 @@ impl ClaimReader<'_> {
         }
     }
 
-    /// Returns the scopes that the issuer may grant. Unknown scopes belong to other systems and are ignored.
-    fn scopes(&self) -> ClaimResult<BTreeSet<TokenScope>> {
-        let words: Vec<&str> = match self.get_value("scope") {
+    pub(super) fn list_scope_words(&self) -> ClaimResult<Vec<&str>> {
+        Ok(match self.get_value("scope") {
             Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).collect(),
             _ => self.get_text("scope")?.unwrap_or_default().split_ascii_whitespace().collect(),
-        };
-        let named: BTreeSet<_> = words.iter().filter_map(|word| word.parse().ok()).collect();
-        let wanted = if named.is_empty() { &self.rules.default_scopes } else { &named };
-        Ok(wanted & &self.rules.scopes)
+        })
     }
 
+    /// Returns the scopes that the token names. Other words belong to other systems.
+    pub(super) fn named_scopes(&self) -> ClaimResult<BTreeSet<TokenScope>> {
+        let parse = |word: &str| word.strip_prefix(&self.rules.scope_prefix)?.parse().ok();
+        Ok(self.list_scope_words()?.into_iter().filter_map(parse).collect())
+    }
+
+    /// Returns the scopes that the issuer may grant.
+    fn scopes(&self) -> ClaimResult<BTreeSet<TokenScope>> {
+        let named = self.named_scopes()?;
+        let wanted = if named.is_empty() { &self.rules.default_scopes } else { &named };
+        Ok(self.rules.scopes.as_ref().map_or_else(|| wanted.clone(), |allowed| wanted & allowed))
+    }
+
+    /// Reads the code of a place, or the name of a country.
     fn home(&self) -> ClaimResult<Jurisdiction> {
-        let named = self.parse_claim("home", "it must be a jurisdiction such as EU-DE")?;
-        let home: Jurisdiction =
-            require_claim("home", named.or_else(|| self.rules.default_home.clone()))?;
-        let is_inside = |homes: &Vec<Jurisdiction>| homes.iter().any(|place| home.is_within(place));
-        self.rules.homes.as_ref().is_none_or(is_inside).then_some(home).ok_or(TokenRefusal::Home)
+        let Some(text) = self.get_text("home")? else {
+            return require_claim("home", self.rules.default_home.clone());
+        };
+        let code = text.parse::<Jurisdiction>().ok();
+        let by_name = || find_country_code(text)?.parse().ok();
+        let problem = "it must be a jurisdiction such as EU-DE, or the English name of a country";
+        (code.clone().filter(Jurisdiction::has_country_code).or_else(by_name).or(code))
+            .ok_or(TokenRefusal::Malformed { claim: "home", problem })
     }
 
     fn client_app(&self) -> ClaimResult<ClientApp> {
@@ -182,8 +219,23 @@ impl ClaimReader<'_> {
             }
             None => Service::General,
         };
-        Ok(ClientApp { azp: azp.unwrap_or(&self.rules.audience).to_owned(), service })
+        Ok(ClientApp {
+            azp: azp
+                .or(self.rules.audiences.first().map(String::as_str))
+                .unwrap_or_default()
+                .to_owned(),
+            service,
+        })
     }
+}
+
+/// Finds a claim by a name whose dots lead into objects, or belong to an address: `https://shop.example/meta.country`.
+fn follow_path<'a>(object: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+    object.get(path).filter(|value| !value.is_null()).or_else(|| {
+        path.match_indices('.').find_map(|(dot, _)| {
+            follow_path(object.get(path.get(..dot)?)?.as_object()?, path.get(dot + 1..)?)
+        })
+    })
 }
 
 /// Drops the fraction of a time in seconds. Some issuers write one.

@@ -79,6 +79,10 @@ impl ::signature::Verifier<Vec<u8>> for Verifier {
                 UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, key)
                     .verify(message, signature)
             }
+            (Algorithm::ES384, DecodingKeyKind::SecretOrDer(key)) => {
+                UnparsedPublicKey::new(&signature::ECDSA_P384_SHA384_FIXED, key)
+                    .verify(message, signature)
+            }
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 verify_rsa(&signature::RSA_PKCS1_2048_8192_SHA256, n, e)
             }

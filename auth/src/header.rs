@@ -18,6 +18,7 @@ pub(super) fn parse_algorithm(name: &str) -> Option<Algorithm> {
     match name {
         "EdDSA" | "Ed25519" => Some(Algorithm::EdDSA),
         "ES256" => Some(Algorithm::ES256),
+        "ES384" => Some(Algorithm::ES384),
         "RS256" => Some(Algorithm::RS256),
         "PS256" => Some(Algorithm::PS256),
         _ => None,

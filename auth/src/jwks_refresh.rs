@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::Issuer;
-use reqwest::{Client, Response, Url, redirect};
+use reqwest::{Client, ClientBuilder, Response, Url, redirect};
 use serde::Deserialize;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -72,7 +72,7 @@ impl ProviderKeys {
 
     /// Fetches the keys again and again.
     pub(super) async fn keep_fresh(self: Arc<Self>) {
-        let client = build_client();
+        let client = build_client(self.issuer.as_str());
         let mut fetched_at = Instant::now();
         loop {
             let fetched = async { self.fetch_keys(&client.clone()?).await }.await;
@@ -134,8 +134,16 @@ impl DiscoveryDocument {
     }
 }
 
-pub(super) fn build_client() -> Result<Client, String> {
-    let client = Client::builder().timeout(FETCH_TIMEOUT).redirect(redirect::Policy::none());
+/// Begins a client for an address that [`parse_safe_url`] takes. A redirect would lead to one that nobody has checked,
+/// and a proxy could read and change clear text.
+pub fn begin_safe_client(address: &str) -> ClientBuilder {
+    let builder = Client::builder().redirect(redirect::Policy::none());
+    let is_clear = Url::parse(address).is_ok_and(|url| url.scheme() == "http");
+    if is_clear { builder.no_proxy() } else { builder }
+}
+
+pub(super) fn build_client(issuer: &str) -> Result<Client, String> {
+    let client = begin_safe_client(issuer).timeout(FETCH_TIMEOUT);
     client.user_agent("bailiwick").build().map_err(|error| describe_error(&error))
 }
 

@@ -14,6 +14,7 @@ pub(super) const KEY_SET_BYTES_MAX: usize = 1 << 20;
 const ED25519_BYTES: usize = 32;
 /// An uncompressed point: one byte for the form, then both coordinates.
 const P256_BYTES: usize = 65;
+const P384_BYTES: usize = 97;
 /// The length of a modulus of 2048 bits in base64.
 const RSA_MODULUS_CHARS_MIN: usize = 342;
 
@@ -69,7 +70,8 @@ impl KeySet {
                 }
             }
         }
-        let problem = problem.unwrap_or_else(|| "no Ed25519, P-256 or RSA key in it".to_owned());
+        let problem =
+            problem.unwrap_or_else(|| "no Ed25519, P-256, P-384 or RSA key in it".to_owned());
         Ok(Self { text, problem: (lists_keys && keys.is_empty()).then_some(problem), keys })
     }
 
@@ -133,6 +135,7 @@ impl RawKey {
             _ if !is_signing_use || !may_verify => &[],
             ("OKP", Some("Ed25519")) => &[Algorithm::EdDSA],
             ("EC", Some("P-256")) => &[Algorithm::ES256],
+            ("EC", Some("P-384")) => &[Algorithm::ES384],
             ("RSA", _) => &[Algorithm::RS256, Algorithm::PS256],
             _ => &[],
         }
@@ -145,6 +148,7 @@ impl RawKey {
         let (key, bytes) = match algorithm {
             Algorithm::EdDSA => (DecodingKey::from_ed_components(x?), ED25519_BYTES),
             Algorithm::ES256 => (DecodingKey::from_ec_components(x?, y?), P256_BYTES),
+            Algorithm::ES384 => (DecodingKey::from_ec_components(x?, y?), P384_BYTES),
             _ => {
                 let n = n.filter(|n| n.len() >= RSA_MODULUS_CHARS_MIN)?;
                 return DecodingKey::from_rsa_components(n, e?).ok();

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
@@ -14,6 +15,7 @@ mod access;
 mod cache;
 mod claims;
 mod crypto;
+mod explain;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod header;
@@ -27,7 +29,8 @@ mod verifier;
 
 pub use access::check_access;
 pub use bailiwick_proto::token_scope::TokenScope;
-pub use jwks_refresh::parse_safe_url;
+pub use explain::TokenReading;
+pub use jwks_refresh::{begin_safe_client, parse_safe_url};
 pub use key_file::TokenSetupError;
 pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};
@@ -35,13 +38,17 @@ pub use settings::{RawTokens, SettingProblem, TokenSettings};
 pub use verifier::TokenVerifier;
 
 /// The size of the largest token, in bytes.
-pub const TOKEN_BYTES_MAX: usize = 8 << 10;
+pub const TOKEN_BYTES_MAX: usize = 16 << 10;
 
 /// The content of a verified token. `Debug` shows only the scopes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VerifiedToken {
     /// The issuer under whose name the user is known: the token's own, or the one in its setting `users_of`.
     pub issuer: Issuer,
+    /// The issuer that signed the token.
+    pub signer: Issuer,
+    /// The places whose users the signer may speak for; `None` for all.
+    pub homes: Option<Arc<[Jurisdiction]>>,
     /// The holder of the token.
     pub subject: Subject,
     /// The user's home jurisdiction. It is well-formed, but this cluster may not know it.
@@ -56,6 +63,8 @@ pub struct VerifiedToken {
     pub scopes: BTreeSet<TokenScope>,
     /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.
     pub child: Option<Subject>,
+    /// The end of the second in which the token was issued, if it says so.
+    pub issued_by: Option<UnixMillis>,
     /// The time when the token expires.
     pub expires: UnixMillis,
 }
@@ -74,6 +83,19 @@ impl VerifiedToken {
     #[must_use]
     pub fn user_subject(&self) -> &Subject {
         self.child.as_ref().unwrap_or(&self.subject)
+    }
+
+    /// Returns whether the signer may speak for the users of a home.
+    #[must_use]
+    pub fn may_speak_for(&self, home: &Jurisdiction) -> bool {
+        self.homes.as_ref().is_none_or(|homes| homes.iter().any(|place| home.is_within(place)))
+    }
+
+    /// Returns whether the signer names the users of another issuer, but only those of some homes. A stored user's home
+    /// must then be checked too, since the signer writes the claim `home` itself.
+    #[must_use]
+    pub fn names_only_some_users(&self) -> bool {
+        self.homes.is_some() && self.signer != self.issuer
     }
 
     /// Returns true if the token allows `scope` for [`Self::user_subject`].
@@ -119,7 +141,7 @@ pub enum TokenRefusal {
         bytes: usize,
     },
     /// The text is not a signed token, or its signature algorithm is not accepted.
-    #[error("the token is not a JWT signed with RS256, PS256, ES256 or EdDSA")]
+    #[error("the token is not a JWT signed with RS256, PS256, ES256, ES384 or EdDSA")]
     InvalidFormat,
     /// The header asks for extensions of the format.
     #[error("the token's header asks for extensions (crit), and none is supported")]
@@ -150,6 +172,11 @@ pub enum TokenRefusal {
     /// The issuer is not trusted.
     #[error("the token's issuer (iss) is not trusted here")]
     Issuer,
+    /// The issuer is trusted under a name that differs only in a last slash.
+    #[error(
+        "the token's issuer (iss) differs from the setting `issuer` in the last slash; make them equal"
+    )]
+    IssuerSlash,
     /// The token is for another audience.
     #[error("the token is for another audience (aud); it must name `{expected}`")]
     Audience {

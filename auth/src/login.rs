@@ -83,7 +83,7 @@ impl LoginClient {
     /// [`LoginError::Provider`] for an address without TLS.
     pub fn new(settings: LoginSettings) -> Result<Self, LoginError> {
         crypto::install_provider();
-        let http = parse_safe_url(&settings.issuer).and_then(|_| build_client());
+        let http = parse_safe_url(&settings.issuer).and_then(|_| build_client(&settings.issuer));
         Ok(Self { settings, http: http.map_err(LoginError::Provider)? })
     }
 

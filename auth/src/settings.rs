@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use bailiwick_core::ids::{Issuer, Jurisdiction};
 use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
@@ -35,9 +36,9 @@ pub struct RawTokens {
     /// A file with the public keys, for an issuer without discovery. It is read again when it changes.
     #[schemars(example = &"/etc/bailiwick/jwks.json")]
     jwks: Option<PathBuf>,
-    /// The value that `aud` must name. So tokens for other services don't count here.
-    #[schemars(extend("default" = AUDIENCE_DEFAULT))]
-    audience: Option<String>,
+    /// The value that `aud` must name, or a list of which it must name one. So tokens for other services don't count.
+    #[schemars(with = "Option<String>", extend("default" = AUDIENCE_DEFAULT))]
+    audience: Option<RawAudience>,
     /// The apps (`azp`) and their kind of service, on which some laws depend. Without it, any app counts as `general`.
     #[schemars(example = BTreeMap::from([("shop", "general"), ("forum", "social")]))]
     clients: Option<BTreeMap<String, String>>,
@@ -50,6 +51,9 @@ pub struct RawTokens {
     /// The scopes that the issuer may grant. Without it, all; so set it if apps can ask for any scope.
     #[schemars(example = ["recommend", "events", "person"])]
     scopes: Option<Vec<String>>,
+    /// The text that the issuer puts before each of Bailiwick's scopes.
+    #[schemars(example = &"bailiwick/")]
+    scope_prefix: Option<String>,
     /// The home for a token without one. Without it, such a token is refused.
     #[schemars(example = &"DE")]
     default_home: Option<String>,
@@ -73,6 +77,13 @@ pub struct RawTokens {
     pub anonymous_service: Option<String>,
 }
 
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(untagged, expecting = "a text or a list of texts")]
+enum RawAudience {
+    One(String),
+    Any(Vec<String>),
+}
+
 /// The rules for accepted tokens, by issuer (`iss`).
 #[derive(Debug, Clone, Default)]
 pub struct TokenSettings {
@@ -80,6 +91,15 @@ pub struct TokenSettings {
 }
 
 impl TokenSettings {
+    /// Returns a warning for each issuer that may grant every scope.
+    pub fn list_warnings(&self) -> impl Iterator<Item = String> {
+        self.issuers.iter().filter(|(_, rules)| rules.scopes.is_none()).map(|(issuer, _)| {
+            format!(
+                "issuer {issuer} may grant every scope, so its users may be able to act as staff; set `scopes` in [tokens]"
+            )
+        })
+    }
+
     /// Returns a text that is equal for equal rules, wherever their key files stand.
     #[must_use]
     pub fn describe_rules(&self) -> String {
@@ -96,15 +116,17 @@ impl TokenSettings {
 pub(super) struct IssuerRules {
     /// The file with the issuer's keys. Without one, the issuer is asked for them.
     pub(super) jwks: Option<PathBuf>,
-    pub(super) audience: String,
+    /// It is never empty.
+    pub(super) audiences: Vec<String>,
     /// The registered apps. Without a list, any app counts as a general service.
     pub(super) clients: Option<BTreeMap<String, Service>>,
     /// The places whose users the issuer may speak for. Without a list, all.
-    pub(super) homes: Option<Vec<Jurisdiction>>,
+    pub(super) homes: Option<Arc<[Jurisdiction]>>,
     /// The issuer under whose name the users are known, if it is another one.
     pub(super) users_of: Option<Issuer>,
-    /// The scopes that the issuer may grant.
-    pub(super) scopes: BTreeSet<TokenScope>,
+    /// The scopes that the issuer may grant. Without a list, all.
+    pub(super) scopes: Option<BTreeSet<TokenScope>>,
+    pub(super) scope_prefix: String,
     pub(super) default_home: Option<Jurisdiction>,
     /// The scopes of a token that names none of this cluster's.
     pub(super) default_scopes: BTreeSet<TokenScope>,
@@ -190,7 +212,12 @@ impl SectionReader {
     }
 
     fn read_rules(&mut self, raw: &RawTokens, jwks: Option<PathBuf>) -> IssuerRules {
-        if raw.audience.as_deref() == Some("") {
+        let audiences = match raw.audience.clone() {
+            None => vec![AUDIENCE_DEFAULT.to_owned()],
+            Some(RawAudience::One(audience)) => vec![audience],
+            Some(RawAudience::Any(audiences)) => audiences,
+        };
+        if audiences.is_empty() || audiences.iter().any(String::is_empty) {
             self.report("audience", "it is empty");
         }
         for claim in raw.claims.keys().filter(|claim| !RENAMABLE_CLAIMS.contains(&claim.as_str())) {
@@ -204,11 +231,12 @@ impl SectionReader {
         let scopes = raw.scopes.as_ref().map(|list| self.parse_list("scopes", list));
         IssuerRules {
             jwks,
-            audience: raw.audience.as_deref().unwrap_or(AUDIENCE_DEFAULT).to_owned(),
+            audiences,
             clients: raw.clients.as_ref().map(|clients| self.read_clients(clients)),
             homes: raw.homes.as_ref().map(|list| self.parse_list("homes", list)),
             users_of: raw.users_of.as_ref().and_then(|text| self.parse_value("users_of", text)),
-            scopes: scopes.unwrap_or_else(|| TokenScope::ALL.into()),
+            scopes,
+            scope_prefix: raw.scope_prefix.clone().unwrap_or_default(),
             default_home: raw
                 .default_home
                 .as_ref()

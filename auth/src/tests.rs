@@ -3,10 +3,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
 use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use ring::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _,
+};
 use serde_json::{Value, json};
 
 mod issuer;
+mod providers;
 
 use super::*;
 
@@ -301,18 +304,27 @@ fn key_sets_that_cannot_be_used_are_refused_at_the_start() {
     assert!(refused(symmetric).contains("no Ed25519"));
 }
 
-/// Signs the claims with a P-256 key. Returns the public key for a key set, and the token.
 fn sign_with_p256(kid: &str, claims: &Value) -> (Value, String) {
-    let (random, method) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
+    sign_with_curve(256, kid, claims)
+}
+
+/// Signs the claims with a key on P-256 or P-384. Returns the public key for a key set, and the token.
+fn sign_with_curve(bits: usize, kid: &str, claims: &Value) -> (Value, String) {
+    let method = if bits == 256 {
+        &ECDSA_P256_SHA256_FIXED_SIGNING
+    } else {
+        &ECDSA_P384_SHA384_FIXED_SIGNING
+    };
+    let random = SystemRandom::new();
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(method, &random).unwrap();
     let pair = EcdsaKeyPair::from_pkcs8(method, pkcs8.as_ref(), &random).unwrap();
-    let (x, y) = pair.public_key().as_ref()[1..].split_at(32);
+    let (x, y) = pair.public_key().as_ref()[1..].split_at(bits / 8);
     let [x, y] = [x, y].map(|part| URL_SAFE_NO_PAD.encode(part));
-    let header = json!({"alg": "ES256", "kid": kid}).to_string();
+    let header = json!({"alg": format!("ES{bits}"), "kid": kid}).to_string();
     let message = [header, claims.to_string()].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     let signature = pair.sign(&random, message.as_bytes()).unwrap();
     let token = format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature));
-    (json!({"kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y}), token)
+    (json!({"kty": "EC", "crv": format!("P-{bits}"), "kid": kid, "x": x, "y": y}), token)
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Verifies a token with the keys of the issuer that it names, and with no others.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{Issuer, UnixMillis};
@@ -10,6 +10,7 @@ use http::header::AUTHORIZATION;
 
 use super::cache::{CachedToken, VerifiedTokenCache};
 use super::claims::TokenClaims;
+use super::explain::CHANGING_SUBJECT;
 use super::header::SignedToken;
 use super::jwks_refresh::ProviderKeys;
 use super::key_file::KeyFile;
@@ -22,11 +23,12 @@ use super::{TokenRefusal, TokenSettings, TokenSetupError, VerifiedToken, crypto}
 pub struct TokenVerifier {
     issuers: BTreeMap<Issuer, TrustedIssuer>,
     pub(super) verified_tokens: VerifiedTokenCache,
+    subject_warning: Once,
 }
 
 #[derive(Debug)]
-struct TrustedIssuer {
-    rules: IssuerRules,
+pub(super) struct TrustedIssuer {
+    pub(super) rules: IssuerRules,
     keys: KeySource,
 }
 
@@ -51,7 +53,11 @@ impl TokenVerifier {
             };
             issuers.insert(name, TrustedIssuer { rules, keys });
         }
-        Ok(Self { issuers, verified_tokens: VerifiedTokenCache::default() })
+        Ok(Self {
+            issuers,
+            verified_tokens: VerifiedTokenCache::default(),
+            subject_warning: Once::new(),
+        })
     }
 
     /// Keeps the keys of OpenID providers up to date. A provider that is down holds up neither the start nor the others.
@@ -102,12 +108,20 @@ impl TokenVerifier {
         }
         let (claims, key) = verified?;
         let checked = claims.check(&issuer.rules, now);
+        if claims.has_changing_subject(&issuer.rules) {
+            self.subject_warning.call_once(|| tracing::warn!("{CHANGING_SUBJECT}"));
+        }
         self.verified_tokens.insert(token, CachedToken { key, claims });
         checked
     }
 
-    fn find_issuer(&self, claims: &TokenClaims) -> Result<&TrustedIssuer, TokenRefusal> {
-        self.issuers.get(&claims.issuer()?).ok_or(TokenRefusal::Issuer)
+    pub(super) fn find_issuer(&self, claims: &TokenClaims) -> Result<&TrustedIssuer, TokenRefusal> {
+        let named = claims.issuer()?;
+        self.issuers.get(&named).ok_or_else(|| {
+            let bare = named.as_str().trim_end_matches('/');
+            let is_near = self.issuers.keys().any(|own| own.as_str().trim_end_matches('/') == bare);
+            if is_near { TokenRefusal::IssuerSlash } else { TokenRefusal::Issuer }
+        })
     }
 
     /// Checks the claims of a token, as [`Self::verify`] does after it has checked the signature.

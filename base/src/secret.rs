@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::error_kind::ErrorKind;
+use rustix::process::{getegid, getgroups};
 use zeroize::Zeroizing;
 
 use crate::durable::{self, FileAccess};
@@ -102,11 +103,27 @@ impl fmt::Debug for SecretBytes {
 /// # Errors
 /// [`FileError`] when the file can't be read, or when its group or other users may read it.
 pub fn read(path: &Path) -> Result<SecretBytes, FileError> {
+    read_for(path, |_| false)
+}
+
+/// Reads a secret that another program provides. A group of this process may read it too, as Vault's agent and
+/// Kubernetes write such files.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_provided(path: &Path) -> Result<SecretBytes, FileError> {
+    read_for(path, |group| {
+        let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
+        own.map(|id| id.as_raw()).any(|id| id == group)
+    })
+}
+
+fn read_for(path: &Path, may_group_read: impl Fn(u32) -> bool) -> Result<SecretBytes, FileError> {
     let file = File::open(path).map_err(FileError::io("read", path))?;
     // The mode comes from the opened file. The path may lead to another file by now.
     let metadata = file.metadata().map_err(FileError::io("inspect", path))?;
     let mode = metadata.mode() & 0o777;
-    if mode & 0o077 != 0 {
+    if mode & 0o037 != 0 || mode & 0o040 != 0 && !may_group_read(metadata.gid()) {
         return Err(FileError::ReadableByOthers { path: path.to_owned(), mode });
     }
     let len = metadata.len();
@@ -168,6 +185,7 @@ mod tests {
         create(&path, b"hush").unwrap();
         for mode in [0o640, 0o604, 0o660, 0o644] {
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(read_provided(&path).is_ok(), mode == 0o640);
             let error = read(&path).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Refused);
             assert!(error.to_string().contains("chmod 600"), "{error}");

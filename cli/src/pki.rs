@@ -52,7 +52,7 @@ pub enum PkiCommand {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Replace a node's epoch keys by the form that its Vault has wrapped.
+    /// Let Vault wrap a node's epoch keys, under the newest version of its key.
     WrapKeys {
         /// The node's configuration, with the table `[vault]`.
         #[arg(long)]
@@ -97,7 +97,7 @@ pub async fn run(command: PkiCommand) -> Result<(), PkiCommandError> {
         PkiCommand::Init { cluster, domain, dir } => create_domain(&dir, &cluster, &domain),
         PkiCommand::WrapKeys { config } => {
             let config = RawConfig::load(&config).and_then(NodeConfig::try_from)?;
-            let count = config.key_folder().wrap_plain_epochs().await?;
+            let count = config.key_folder().wrap_epochs().await?;
             eprintln!("Vault has wrapped {count} epoch keys in {}.", config.keys_dir.display());
             Ok(())
         }

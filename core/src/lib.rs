@@ -11,6 +11,7 @@ pub mod math;
 pub mod pinned;
 mod place_code;
 pub mod placement;
+pub mod places;
 pub mod policy;
 pub mod ranking;
 pub mod rng;

@@ -49,8 +49,6 @@ pub struct RoutingContext<'a> {
     pub processors: &'a [DomainId],
     /// Domains with at least one node that answers.
     pub reachable: &'a BTreeSet<DomainId>,
-    /// Domains with a public router.
-    pub redirectable: &'a BTreeSet<DomainId>,
 }
 
 /// A domain to ask, and the state of the home domain that its node is given.
@@ -114,10 +112,8 @@ fn pin_to(target: &DomainId, context: &RoutingContext<'_>) -> RequestRoute {
         RequestRoute::Unavailable
     } else if target == context.local_domain {
         forward_in_order(std::iter::once(target), context)
-    } else if context.redirectable.contains(target) {
-        RequestRoute::Redirect(target.clone())
     } else {
-        RequestRoute::Unavailable
+        RequestRoute::Redirect(target.clone())
     }
 }
 
@@ -179,7 +175,6 @@ mod tests {
                 location: location.as_ref(),
                 processors: &processors,
                 reachable: &set(up),
-                redirectable: &set("eu us in"),
             },
         );
         assert_eq!(show(&found), expected, "{purpose:?} {places:?}");
@@ -228,7 +223,7 @@ mod tests {
         check(home, ["eu", "eu", "us", "us", "eu us"], "eu");
         check(home, ["us", "eu", "us", "", "eu us"], "-> eu");
         check(home, ["us", "eu", "us", "", "us"], "unavailable");
-        check(home, ["us", "cn", "us", "", "cn us"], "unavailable");
+        check(home, ["us", "cn", "us", "", "cn us"], "-> cn");
         check(slice, ["us", "eu", "us", "", "eu us"], "us");
         check(slice, ["us", "eu", "in", "", "eu us in"], "-> in");
         check(RequestPurpose::UserData, ["us", "eu", "us", "", "eu us"], "-> eu");
@@ -264,11 +259,10 @@ mod tests {
             location in prop::option::of(some_domain()),
             processors in prop::collection::vec(some_domain(), 0..3),
             up in prop::collection::btree_set(some_domain(), 0..5),
-            redirectable in prop::collection::btree_set(some_domain(), 0..5),
         ) {
             let context = RoutingContext {
                 local_domain: &local, home: home.as_ref(), location: location.as_ref(),
-                processors: &processors, reachable: &up, redirectable: &redirectable,
+                processors: &processors, reachable: &up,
             };
             let keeps = matches!(purpose, RequestPurpose::Events { .. } | RequestPurpose::UserData);
             match route_request(purpose, &context) {
@@ -294,7 +288,7 @@ mod tests {
                 }
                 RequestRoute::Redirect(to) => {
                     prop_assert!(
-                        keeps && to != local && redirectable.contains(&to) && up.contains(&to)
+                        keeps && to != local && up.contains(&to)
                     );
                 }
                 RequestRoute::Unavailable => {

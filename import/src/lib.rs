@@ -18,7 +18,6 @@ mod events;
 mod formats;
 mod items;
 mod options;
-pub mod places;
 mod progress;
 mod report;
 pub mod text;

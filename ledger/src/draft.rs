@@ -21,6 +21,7 @@ pub(crate) enum LawChange {
     Withdraw(Jurisdiction, u32),
     Lift(String),
     Claim(Jurisdiction),
+    Host(Jurisdiction),
 }
 
 impl LawChange {
@@ -42,6 +43,7 @@ impl LawChange {
             DraftChange::Withdraw { pack, version } => Self::Withdraw(pack, version),
             DraftChange::Lift { suspension } => Self::Lift(suspension),
             DraftChange::Claim { place } => Self::Claim(place.to_canonical()),
+            DraftChange::Host { place } => Self::Host(place.to_canonical()),
         })
     }
 
@@ -50,7 +52,7 @@ impl LawChange {
         match self {
             Self::Pack(file) => Some((file.pack(), file.version())),
             Self::Withdraw(pack, version) => Some((pack, *version)),
-            Self::Lift(_) | Self::Claim(_) => None,
+            Self::Lift(_) | Self::Claim(_) | Self::Host(_) => None,
         }
     }
 }

@@ -8,7 +8,7 @@ use bailiwick_core::policy::{PackSet, Suspension};
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{DomainStatement, FirstStaff, LedgerEntry, StatementBody};
+use bailiwick_proto::store::{DomainStatement, LedgerEntry, StatementBody};
 use jiff::civil::Date;
 use prost::Message as _;
 
@@ -57,6 +57,7 @@ pub struct Ledger {
     pub(crate) machines: MachineRecords,
     pub(crate) packs: PackArchive,
     pub(crate) claims: BTreeMap<Jurisdiction, DomainId>,
+    pub(crate) hosts: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) staff: BTreeMap<DomainId, DomainStaff>,
     pub(crate) staff_statement_ids: BTreeSet<String>,
     pub(crate) drafts: BTreeMap<String, DraftRecord>,
@@ -117,7 +118,11 @@ impl Ledger {
             Content::FirstStaff(first) => {
                 require(!self.has_staff(domain), LedgerRefusal::AlreadyStated)?;
                 DomainStaff::from_first_keys(first)?;
-                parse_claims(first)?.iter().try_for_each(|p| self.check_not_foreign(domain, p))?;
+                let places = parse_places(&first.places)?;
+                places.iter().try_for_each(|place| self.check_not_foreign(domain, place))?;
+                parse_places(&first.hosts)?
+                    .iter()
+                    .try_for_each(|pack| self.check_host(origin, pack))?;
             }
             Content::Staff(signed) => return self.check_staff_statement(origin, signed),
             Content::Start(draft) => return self.check_start(origin, draft),
@@ -158,8 +163,11 @@ impl Ledger {
             }
             Content::FirstStaff(first) => {
                 self.staff.insert(domain.clone(), DomainStaff::from_first_keys(&first).ok()?);
-                let places = parse_claims(&first).ok()?;
-                self.claims.extend(places.into_iter().map(|place| (place, domain.clone())));
+                let own = |place| (place, domain.clone());
+                let hosts = Vec::from_iter(parse_places(&first.hosts).ok()?.into_iter().map(own));
+                self.claims.extend(parse_places(&first.places).ok()?.into_iter().map(own));
+                self.claims.extend(hosts.iter().cloned());
+                self.hosts.extend(hosts);
             }
             Content::Staff(signed) => {
                 self.record_staff_statement(&origin, &signed, entry.tightening)?
@@ -270,7 +278,10 @@ impl Ledger {
     /// Returns the packs and suspensions that decide requests.
     #[must_use]
     pub fn law_in_force(&self) -> PackSet {
-        self.packs.in_force().with_suspensions(&self.suspensions_except(None))
+        self.packs
+            .in_force()
+            .with_suspensions(&self.suspensions_except(None))
+            .with_hosts(self.list_hosts())
     }
 
     pub(crate) fn suspensions_except(&self, lifted: Option<&String>) -> Vec<Suspension> {
@@ -294,6 +305,7 @@ impl Ledger {
         let (mut before, after) = (self.packs.clone(), self.packs_after(change));
         // Packs are compared without suspensions. Those would hide what a loosening allows after their end.
         let (mut suspended_before, mut suspended_after, mut day) = (Vec::new(), Vec::new(), today);
+        let (mut hosts_before, mut hosts_after) = (self.list_hosts(), self.list_hosts());
         match change {
             LawChange::Pack(file) => {
                 before.remove_where(|stored| stored.origin == PackOrigin::Draft(id.to_owned()));
@@ -309,16 +321,20 @@ impl Ledger {
                 suspended_before.extend(self.suspensions.get(lifted).map(|s| s.rule.clone()));
             }
             LawChange::Claim(_) => {}
+            LawChange::Host(pack) => {
+                hosts_before.remove(pack);
+                hosts_after.insert(pack.clone(), domain.clone());
+            }
         }
         let before = before.newest().set.with_suspensions(&suspended_before);
-        Ok(([before, after.newest().set.with_suspensions(&suspended_after)], day))
+        let after = after.newest().set.with_suspensions(&suspended_after);
+        Ok(([before.with_hosts(hosts_before), after.with_hosts(hosts_after)], day))
     }
 }
 
-fn parse_claims(first: &FirstStaff) -> Result<Vec<Jurisdiction>, LedgerRefusal> {
+fn parse_places(places: &[String]) -> Result<Vec<Jurisdiction>, LedgerRefusal> {
     let parse = |place: &String| place.parse().map(|place: Jurisdiction| place.to_canonical());
-    first
-        .places
+    places
         .iter()
         .map(parse)
         .collect::<Result<_, _>>()

@@ -4,11 +4,13 @@
 //! the domain where its first pack lets its people live, else to the one that claimed it. A place includes its parts and
 //! all its spellings.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::policy::PackFile;
 
+use crate::ledger::StatementOrigin;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
 use crate::refusal::require;
 use crate::registry::require_own;
@@ -66,6 +68,30 @@ impl Ledger {
         below.try_for_each(|part| {
             self.find_owner(part).map_or(Ok(()), |owner| require_own(signer, &owner, part.as_str()))
         })
+    }
+
+    /// Checks that a domain may host a pack: the cluster lacks the pack's own domain, and the pack reaches this one.
+    pub(crate) fn check_host(
+        &self,
+        StatementOrigin { domain, day, .. }: &StatementOrigin,
+        pack: &Jurisdiction,
+    ) -> Result<(), LedgerRefusal> {
+        self.check_not_foreign(domain, pack)?;
+        let rules = self.packs.newest().set.resolve_place(pack, *day);
+        let problem = match (rules.resolution.as_pack(), &rules.domain) {
+            (Some(found), _) if found.pack() != pack => format!("name its pack, {}", found.pack()),
+            (None, _) | (_, None) => format!("{pack} has no pack in force"),
+            (_, Some(own)) if self.is_member(own) => format!("{pack} lives in domain {own}"),
+            _ if !rules.reach.contains(domain) => format!("{pack} allows no transfer to {domain}"),
+            _ => return Ok(()),
+        };
+        Err(LedgerRefusal::invalid("place", problem))
+    }
+
+    /// Returns the host of each pack. It stays when the pack's own domain joins, since it has the users' refusals.
+    #[must_use]
+    pub fn list_hosts(&self) -> BTreeMap<Jurisdiction, DomainId> {
+        self.hosts.clone()
     }
 
     pub(crate) fn check_owner(

@@ -29,7 +29,7 @@ pub enum LedgerRefusal {
     #[error("domain {0} has not stated its key yet")]
     UnknownDomain(DomainId),
     #[error(
-        "domain {0} has no policy key yet; put the first ones into owners.toml and restart a node"
+        "domain {0} has no policy key yet; put the first ones into pki/trust/owners.toml, and run `bailiwick cluster trust`"
     )]
     NoStaff(DomainId),
     #[error("domain {0} has policy keys, so files change nothing; use `bailiwick policy draft`")]

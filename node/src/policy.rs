@@ -87,6 +87,34 @@ impl PolicyResolver {
         }
     }
 
+    /// Returns the domain whose staff may change the law of a place.
+    #[must_use]
+    pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {
+        self.control.view().ledger.find_owner(place)
+    }
+
+    /// Returns the packs whose people live in a domain.
+    #[must_use]
+    pub fn list_homes(&self, domain: &DomainId, now: UnixMillis) -> Vec<Jurisdiction> {
+        let packs = Arc::clone(&self.control.view().packs);
+        let is_own = |pack: &Jurisdiction| {
+            self.resolve(pack, pack, now).home.domain.as_ref() == Some(domain)
+        };
+        packs.packs().map(|file| file.pack().clone()).filter(is_own).collect()
+    }
+
+    /// Returns whether the cluster has no other domain than this one.
+    #[must_use]
+    pub fn is_only_domain(&self, domain: &DomainId) -> bool {
+        self.control.view().domains.keys().all(|other| other == domain)
+    }
+
+    /// Returns whether the cluster has a domain.
+    #[must_use]
+    pub fn has_domain(&self, domain: &DomainId) -> bool {
+        self.control.view().domains.contains_key(domain)
+    }
+
     /// Returns the law that applies. If the lease has expired, or `now` has no date, every place counts as STRICT.
     #[must_use]
     pub fn resolve(

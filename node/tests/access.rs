@@ -15,6 +15,7 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::Issuer;
 use bailiwick_core::policy::{AgeBand, Service};
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, TrustBundle};
 use bailiwick_node::config::{NodeConfig, RankingConfig};
@@ -199,6 +200,31 @@ async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
             _ => Ok(()),
         };
         assert_eq!(found, expected, "{method:?} {token:?}: {code} {message}");
+    }
+    node.crash().await;
+    tasks.shutdown(Duration::from_millis(1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_s_controls_are_closed_to_routers_of_other_domains() {
+    let root = tempfile::tempdir().unwrap();
+    let ((minter, settings), tasks) = (token_settings(root.path()), TaskSupervisor::new());
+    let node = start_node(root.path(), settings, &tasks).await;
+    let token = tokens(&minter).pop().flatten();
+    for (domain, method, is_closed) in
+        [("eu", "Person/Export", false), ("us", "Person/Export", true), ("us", "Items/Get", false)]
+    {
+        let identity = format!("spiffe://test/domain/{domain}/region/r/router/r").parse().unwrap();
+        let peer = PeerInfo {
+            identity,
+            certificate: [].into(),
+            remote_addr: "10.0.0.2:1".parse().unwrap(),
+        };
+        let routes = node.services().build_routes().into_axum_router().layer(axum::Extension(peer));
+        for release in [RouterRelease::First, RouterRelease::Present(CallVersion::NEWEST)] {
+            let (_, message) = call(routes.clone(), method, token.clone(), release).await;
+            assert_eq!(message.contains("router"), is_closed, "{domain} {method}: {message}");
+        }
     }
     node.crash().await;
     tasks.shutdown(Duration::from_millis(1)).await;

@@ -82,7 +82,13 @@ async function startSigning() {
   if (!grant && session.isDev) grant = JSON.parse(await callRouter("/console/dev/keys", key.publicKey));
   for (const form of document.querySelectorAll("[data-sign]")) connectForm(form, key, grant);
   find("#signer").textContent = grant && !grant.revoked ? `Signs as ${grant.person}` : "Can't sign yet";
-  if (find("#own-key")) showOwnKey(key, grant);
+  if (!find("#own-key")) return;
+  showOwnKey(key, grant);
+  if (await navigator.storage.persisted()) return;
+  const warning = document.createElement("p");
+  warning.className = "muted";
+  warning.textContent = "This browser may delete the key; Safari does after seven days without a visit.";
+  find("#key-advice").before(warning);
 }
 
 function selectLine(source, number) {

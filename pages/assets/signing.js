@@ -32,8 +32,8 @@ export function openKey(account) {
     if (!pair) {
       pair = await crypto.subtle.generateKey("Ed25519", false, ["sign", "verify"]);
       await useKeyStore((store) => store.add(pair, account));
-      navigator.storage.persist();
     }
+    navigator.storage.persist();
     return { privateKey: pair.privateKey, publicKey: toBase64(await crypto.subtle.exportKey("raw", pair.publicKey)) };
   });
 }
@@ -49,6 +49,7 @@ const ACTIONS = {
   pack: async (fields) => beginDraft({ pack: { sha256: await hashText(fields.source) } }, fields),
   withdraw: (fields) => beginDraft({ withdraw: { pack: fields.pack, version: Number(fields.version) } }, fields),
   lift: (fields) => beginDraft({ lift: { suspension: fields.suspension } }, fields),
+  host: (fields) => beginDraft({ host: { place: fields.place.trim() } }, fields),
   claim: (fields) => beginDraft({ claim: { place: fields.place.trim() } }, fields),
   submit: (fields) => ({ submit: { draft: fields.draft, public: "public" in fields } }),
   approve: ({ draft }) => ({ approve: { draft } }),

@@ -29,6 +29,7 @@ impl ImportEventsResponse {
         self.duplicates += part.duplicates;
         self.undone += part.undone;
         self.not_undone += part.not_undone;
+        self.conflicts += part.conflicts;
         for rows in part.left_out {
             self.leave_out(&rows.reason, rows.count, rows.lines.into_iter().map(&find_line));
         }

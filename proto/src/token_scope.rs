@@ -43,6 +43,15 @@ impl TokenScope {
         Self::ClusterAdmin,
     ];
 
+    /// Returns whether the scope is for those who run a domain or write its law.
+    #[must_use]
+    pub fn is_for_staff(self) -> bool {
+        matches!(
+            self,
+            Self::PolicyRead | Self::PolicyWrite | Self::PolicyApprove | Self::ClusterAdmin
+        )
+    }
+
     /// Returns the scope's word in the claim `scope`.
     #[must_use]
     pub fn as_str(self) -> &'static str {

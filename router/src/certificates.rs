@@ -21,7 +21,10 @@ use crate::metrics::CertificateLabels;
 use crate::state::RouterState;
 use crate::{NodeConnector, StartError};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// A request still has time for a second node of its domain after this.
+const DOMESTIC_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// TCP and TLS take two round trips, and one around the earth takes over 300 ms.
+const FOREIGN_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Opens channels with mutual TLS. A node must prove its identity with its certificate.
 pub(crate) struct MutualTlsConnector(pub(crate) Arc<ProcessCertificates>);
@@ -35,9 +38,10 @@ impl NodeConnector for MutualTlsConnector {
             role: ProcessRole::Node,
             name: node.site.name.clone(),
         };
+        let is_domestic = node.site.domain == self.0.credentials.identity().domain;
         let channel = self
             .0
-            .channels(CONNECT_TIMEOUT)
+            .channels(if is_domestic { DOMESTIC_CONNECT_TIMEOUT } else { FOREIGN_CONNECT_TIMEOUT })
             .create_channel(node.address.clone(), ExpectedPeer::Exactly(expected));
         channel.map_err(|error| error.to_string())
     }

@@ -136,6 +136,8 @@ pub struct RouterLimits {
     pub idle_timeout: Duration,
     /// The time for a client to take each 256 KiB of an answer.
     pub write_timeout: Duration,
+    /// The time for which a stopping router still serves.
+    pub stop_delay: Duration,
 }
 
 impl Default for RouterLimits {
@@ -215,7 +217,9 @@ impl ConfigValidator {
             body_timeout: millis("body_timeout_ms", raw.body_timeout_ms, 60_000),
             idle_timeout: millis("idle_timeout_ms", raw.idle_timeout_ms, 3_600_000),
             write_timeout: millis("write_timeout_ms", raw.write_timeout_ms, 3_600_000),
+            stop_delay: Duration::from_millis(raw.stop_delay_ms),
         };
+        self.require("limits.stop_delay_ms", raw.stop_delay_ms <= 60_000, "it must be 0 to 60000");
         self.require("limits.concurrency_max", raw.concurrency_max > 0, "it must be at least 1");
         self.require("limits.connections_max", raw.connections_max > 0, "it must be at least 1");
         let per_peer = raw.connections_per_peer_max != Some(0);

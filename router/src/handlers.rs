@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::Consent;
+use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
 use bailiwick_proto::{v1, validate};
@@ -16,6 +17,7 @@ use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::VariantLabels;
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
+use crate::upstream::calls::unknown_method;
 use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
 pub(crate) type HandlerResult<T> = Result<T, Failure>;
@@ -46,6 +48,53 @@ impl RouterState {
             self.metrics.variants.get_or_create(&labels).inc();
         }
         Ok(response)
+    }
+
+    /// Prefers nodes after release `be7b9ea`. Also returns whether one of that release may have answered.
+    async fn forward_to_newer<R: CheckedRequest, T: Message + Default>(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &R,
+    ) -> HandlerResult<(T, bool)> {
+        request.check()?;
+        let (messages, needed) = (vec![request.encode_to_vec().into()], request.version_needed());
+        match self.call_nodes(admitted, messages, needed.max(CallVersion::SECOND)).await {
+            Err(failure) if failure == unknown_method() && needed == CallVersion::FIRST => {
+                Ok((self.forward(admitted, request).await?, true))
+            }
+            answer => Ok((answer?, false)),
+        }
+    }
+
+    /// A node of release `be7b9ea` asks no former home, and does not say so.
+    pub(crate) async fn erase(
+        &self,
+        admitted: &AdmittedRequest,
+    ) -> HandlerResult<v1::ErasureReceipt> {
+        let (mut receipt, is_old): (v1::ErasureReceipt, _) =
+            self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
+        if is_old {
+            let domains = self.cluster_view.current().domains_by_latency().into_iter();
+            receipt.not_asked =
+                domains.filter(|own| *own != self.local_domain).map(Into::into).collect();
+        }
+        Ok(receipt)
+    }
+
+    /// A node of release `be7b9ea` exports no decisions, and does not say so.
+    pub(crate) async fn export(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &v1::ExportRequest,
+    ) -> HandlerResult<v1::ExportResponse> {
+        let (mut export, is_old): (v1::ExportResponse, _) =
+            self.forward_to_newer(admitted, request).await?;
+        if is_old {
+            let view = self.cluster_view.current();
+            let own = view.nodes.iter().filter(|node| *node.domain() == self.local_domain);
+            export.missing_nodes = own.map(|node| node.endpoint.site.name.to_string()).collect();
+        }
+        Ok(export)
     }
 
     pub(crate) async fn put_consent(

@@ -188,12 +188,13 @@ impl Router {
         self.state.unready_reasons()
     }
 
-    /// Stops in this order: reports not ready, refuses new connections, answers open requests, ends background
+    /// Stops in this order: reports not ready, waits for the stop delay, refuses new connections, answers open requests, ends background
     /// work. Returns the names of tasks that still ran after `grace`.
     pub async fn stop(self, grace: Duration) -> Vec<String> {
-        let until = Instant::now() + grace;
         tracing::info!("draining");
         self.state.draining.store(true, Ordering::Relaxed);
+        tokio::time::sleep(self.state.config.limits.stop_delay).await;
+        let until = Instant::now() + grace;
         // Connections that are still open after this time are cut.
         self.public.close(grace * 3 / 4).await;
         tracing::info!("public port closed");

@@ -1,7 +1,6 @@
 //! The state that all requests share. It admits a request, decides the most that the packs could grant, and chooses
 //! the route.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -274,9 +273,11 @@ impl RouterState {
         }
         let law = resolve_law(&view, admitted, (self.clock)());
         let home = admitted.verified.as_ref().and(law.home.domain.as_ref());
+        // A node here says why nothing is kept for a place whose domain the cluster lacks.
+        let exists = |domain: &&DomainId| class == RouteClass::List || view.has_domain(domain);
+        let home = home.filter(exists);
         admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
-        let (up, edges) =
-            (view.reachable_domains(), view.edge_urls.keys().cloned().collect::<BTreeSet<_>>());
+        let up = view.reachable_domains();
         let processors = if admitted.operation.is_local() {
             Vec::new()
         } else {
@@ -285,15 +286,19 @@ impl RouterState {
         let places = RoutingContext {
             local_domain: &self.local_domain,
             home,
-            location: law.location.domain.as_ref(),
+            location: law.location.domain.as_ref().filter(exists),
             processors: &processors,
             reachable: &up,
-            redirectable: &edges,
         };
         match route_request(choose_purpose(admitted, class, &law), &places) {
             RequestRoute::Redirect(to) => match view.edge_urls.get(&to) {
                 Some(edge) => Err(Rejection::Redirect { edge: edge.clone() }),
-                None => Err(unreachable_failure().into()),
+                None => {
+                    let words = format!(
+                        "this belongs to domain {to}, whose nodes name no `edge`: send it to a router there; nothing was stored"
+                    );
+                    Err(Failure::new(ErrorKind::Unavailable, words).into())
+                }
             },
             RequestRoute::Unavailable => Err(unreachable_failure().into()),
             route @ RequestRoute::Forward(_) => {

@@ -43,8 +43,8 @@ async function logIn(link) {
   return openPage({ after: (check) => lastChecks.push(check) }, browser, url, { storageState: await client.storageState() });
 }
 
-async function callAsUser(method, path, body) {
-  const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "20000" };
+async function callAsUser(method, path, body, bearer = token) {
+  const headers = { authorization: `Bearer ${bearer}`, "x-request-timeout-ms": "20000" };
   return (await fetch(cluster.edge + path, { method, headers, body: JSON.stringify(body) })).json();
 }
 
@@ -111,6 +111,17 @@ test("a colleague sees the effect, approves and starts it", async () => {
   await follow(ben, "Drafts");
   await audit(ben, "drafts");
   await follow(ben, "EU-DE version 3");
+  await see(ben, "#effect .figures", /^0 of [1-9]\d* decisions/);
+  // Lena's decision shows only among those of twenty users.
+  for (let number = 1; number < 20; number++) {
+    const bearer = runDev(folder, "token", "--sub", `other-${number}`).stdout.trim();
+    const { revision } = await callAsUser("PUT", "/v1/me/consent", { consent: "granted" }, bearer);
+    await callAsUser("POST", "/v1/recommendations", { revision }, bearer);
+  }
+  for (let tries = 0; tries < 50 && !(await ben.locator("#effect tbody").count()); tries++) {
+    await ben.reload();
+    await see(ben, "#effect .figures", "decisions");
+  }
   await see(ben, "#effect tbody", "explicit_only");
   await see(ben, "cite", "<b>7</b>");
   await audit(ben, "draft");

@@ -29,10 +29,10 @@ def eventually(look, seconds=90):
     raise AssertionError(f"not within {seconds} s: {last}")
 
 
-def call(url, method="GET", body=None, token=None):
+def call(url, method="GET", body=None, token=None, timeout_ms=10000):
     """Returns the status and the text of an answer."""
     data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
-    headers = {"x-request-timeout-ms": "10000", "content-type": "application/json"}
+    headers = {"x-request-timeout-ms": str(timeout_ms), "content-type": "application/json"}
     if token:
         headers["authorization"] = f"Bearer {token}"
     try:
@@ -43,8 +43,8 @@ def call(url, method="GET", body=None, token=None):
         return answer.status, answer.read().decode()
 
 
-def require(url, method="GET", body=None, token=None):
-    status, text = call(url, method, body, token)
+def require(url, method="GET", body=None, token=None, timeout_ms=10000):
+    status, text = call(url, method, body, token, timeout_ms)
     assert status == 200, f"{method} {url}: {status} {text}"
     return json.loads(text)
 
@@ -94,8 +94,12 @@ class Login:
     def encode(data):
         return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
-    def mint(self, subject, scope="recommend events person", home="EU-DE"):
-        claims = {"iss": self.ISSUER, "aud": "bailiwick", "sub": subject, "home": home}
+    def init_options(self):
+        scopes = "recommend,events,person,items:write"
+        return ["--issuer", self.ISSUER, "--jwks", self.jwks, "--scopes", scopes]
+
+    def mint(self, subject, scope="recommend events person", home="EU-DE", issuer=ISSUER):
+        claims = {"iss": issuer, "aud": "bailiwick", "sub": subject, "home": home}
         claims |= {"age_band": "18+", "scope": scope, "exp": int(time.time()) + 3000}
         parts = [{"alg": "EdDSA", "kid": "1"}, claims]
         text = ".".join(self.encode(json.dumps(part).encode()) for part in parts)

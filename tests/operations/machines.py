@@ -1,10 +1,16 @@
 """Machines with names: a network namespace each, on one bridge, and a hosts file as their DNS."""
 
 import base64
+import fcntl
 import json
+import os
+import queue
 import shutil
+import struct
 import subprocess
 import threading
+import time
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from harness import PROGRAM, Process
@@ -14,6 +20,33 @@ OPERATOR_ADDRESS = "10.77.0.1"
 
 def shell(script):
     subprocess.run(["sh", "-ec", script], check=True)
+
+
+def lay_slow_cable(one_end, other_end, seconds):
+    """Makes two devices. Each frame that enters one leaves the other after a delay."""
+    set_interface, tap_without_header = 0x400454CA, 0x1002
+
+    def open_tap(name):
+        tap = os.open("/dev/net/tun", os.O_RDWR)
+        fcntl.ioctl(tap, set_interface, struct.pack("16sH22x", name.encode(), tap_without_header))
+        return tap
+
+    def receive(tap, frames):
+        with suppress(OSError):
+            while frame := os.read(tap, 65536):
+                frames.put((time.monotonic() + seconds, frame))
+
+    def send(tap, frames):
+        for due, frame in iter(frames.get, None):
+            time.sleep(max(0, due - time.monotonic()))
+            with suppress(OSError):
+                os.write(tap, frame)
+
+    taps = [open_tap(one_end), open_tap(other_end)]
+    for source, target in (taps, reversed(taps)):
+        frames = queue.Queue()
+        for work, tap in ((receive, source), (send, target)):
+            threading.Thread(target=work, args=(tap, frames), daemon=True).start()
 
 
 class Network:
@@ -36,12 +69,17 @@ class Network:
         with self.hosts.open("r+") as file:
             file.write(("127.0.0.1 localhost\n" + "".join(lines) + extra).ljust(1023) + "\n")
 
-    def plug(self, name):
+    def plug(self, name, round_trip=0):
         """Gives the name a new machine, at an address that none has had."""
         self.count += 1
         self.names[name] = n = self.count
+        shell(f"ip netns add m{n}")
+        if round_trip:
+            lay_slow_cable(f"v{n}", "eth0", round_trip / 2)
+            shell(f"ip link set eth0 netns m{n}")
+        else:
+            shell(f"ip link add v{n} type veth peer name eth0 netns m{n}")
         shell(f"""
-            ip netns add m{n}; ip link add v{n} type veth peer name eth0 netns m{n}
             ip link set v{n} master lan up; ip -n m{n} link set lo up
             ip -n m{n} addr add 10.77.0.{n}/24 dev eth0; ip -n m{n} link set eth0 up
         """)
@@ -73,7 +111,8 @@ class Network:
     def close(self):
         for process in self.processes.values():
             process.kill()
-        shell("umount /etc/hosts /etc/nsswitch.conf")
+        shell("umount /etc/hosts /etc/nsswitch.conf; ip link del lan")
+        shell("for link in $(ip -o link | grep -o ' v[0-9]*'); do ip link del $link || :; done")
 
 
 class MockServices(ThreadingHTTPServer):
@@ -92,6 +131,8 @@ class MockHandler(BaseHTTPRequestHandler):
         body, status, data = self.rfile.read(int(self.headers["content-length"])), 200, {}
         if self.path == "/v1/traces":
             self.server.traces.append(body)
+        elif self.path.endswith("/v1/traces"):
+            status = 401
         elif self.headers["x-vault-token"] != self.server.TOKEN:
             status = 403
         elif self.path == "/v1/transit/encrypt/eu":

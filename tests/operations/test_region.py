@@ -81,8 +81,7 @@ class Region(unittest.TestCase):
 
     def test_01_three_empty_machines_become_a_region(self):
         began = time.monotonic()
-        login = ["--issuer", Login.ISSUER, "--jwks", self.login.jwks]
-        self.operate("init", "--cluster", "shop", *login)
+        self.operate("init", "--cluster", "shop", *self.login.init_options())
         self.assertIn("--host", self.operate("invite", "--region", "eu-west", fails=True))
         self.operate("invite", "--region", "eu-west", "--host", "mistyped")
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200"}
@@ -235,8 +234,7 @@ class Region(unittest.TestCase):
 
     def test_09_a_new_domain_joins_while_the_first_one_runs(self):
         load = self.load("fred")
-        login = ["--issuer", Login.ISSUER, "--jwks", self.login.jwks]
-        self.operate("init", "--cluster", "shop", *login, domain="us")
+        self.operate("init", "--cluster", "shop", *self.login.init_options(), domain="us")
         self.operate("trust")
         self.add("u", "--host", "u", domain="us")
         self.add("edge3", "--role", "router", "--location", "US-CA", domain="us")

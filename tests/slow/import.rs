@@ -76,6 +76,11 @@ async fn past_orders_are_stored_as_each_law_allows() {
     assert_eq!(list_fates(&second), [0, 0, 5, 1], "{second}");
     assert_eq!(second["notes"][1], "Items added to the catalog: 1");
 
+    let trip = "user,item,country\ngerda,oak-stool,Germany\ngerda,wool-throw,United States\nfred,oak-stool,US\n";
+    let third = import(&cluster, trip, &["events", "--age", "18+"]).unwrap();
+    assert_eq!(list_fates(&third), [1, 0, 0, 2], "{third}");
+    assert!(third["reported"].to_string().contains("homes in several domains"), "{third}");
+
     expect_history(&anna, &["MUG/1", "wool-throw"]).await;
     expect_history(&cleo, &["oak-stool"]).await;
     expect_history(&bert, &[]).await;

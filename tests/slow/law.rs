@@ -5,6 +5,7 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use bailiwick_client::dev::TokenArgs;
+use bailiwick_proto::v1;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
 use bailiwick_tests::person::{TestUser, recommend_request};
@@ -117,6 +118,7 @@ async fn staff_change_the_law_by_command_line() {
     tighten(&desk).await;
     loosen_and_withdraw(&desk).await;
     suspend_and_lift(&desk).await;
+    host_and_lose_a_pack(&desk).await;
     refuse_without_right(&desk);
     refuse_bad_files(&desk);
     desk.assert_says("log", 0, "ben approved EU-DE version 3");
@@ -125,8 +127,15 @@ async fn staff_change_the_law_by_command_line() {
 async fn tighten(desk: &StaffDesk) {
     desk.write_file("strict.toml", format!("\u{feff}{}", write_germany(3, STRICTER_RULE)));
     let id = desk.begin_draft("draft strict.toml");
+    // Lena's four decisions show only among those of twenty users.
+    for number in 1..20 {
+        assert_eq!(desk.run_json(&format!("effect {id}"))["changed_decisions"], json!([]));
+        let other = TestUser::new(&desk.cluster, &format!("other-{number}"), "EU-DE");
+        let receipt = other.set_consent(json!({"consent": "granted"})).await.receipt;
+        other.recommend("eu", &v1::RecommendRequest { receipt, ..recommend_request(5) }).await;
+    }
     let counted =
-        json!([{"place": "EU-DE", "before": "profile_std", "after": "explicit_only", "count": 4}]);
+        json!([{"place": "EU-DE", "before": "profile_std", "after": "explicit_only", "count": 23}]);
     let has_counts = || async {
         let effect = desk.run_json(&format!("effect {id}"));
         assert_ne!(effect["changed_cases"], json!([]));
@@ -179,6 +188,28 @@ async fn suspend_and_lift(desk: &StaffDesk) {
     desk.assert_says("status", 0, "no profiling in EU-DE (cleo");
     desk.pass_loosening(&format!("draft --lift {:.12}", suspension["id"].as_str().unwrap())).await;
     desk.assert_variant("explicit_only").await;
+}
+
+async fn host_and_lose_a_pack(desk: &StaffDesk) {
+    desk.assert_says(&format!("draft --host CN {GROUNDS} --as ada"), 1, "no transfer to eu");
+    desk.pass_loosening("draft --host JP").await;
+    let (user, put) = (TestUser::new(&desk.cluster, "yuki", "JP"), "/v1/me/consent");
+    let (client, [grant, refuse]) =
+        (user.client_at("eu"), ["granted", "refused"].map(|word| json!({"consent": word})));
+    let is_hosted =
+        || async { client.put::<_, v1::Consent>(put, &grant).await.map_err(|why| why.to_string()) };
+    eventually("the router knows the host", PATIENCE, is_hosted).await;
+    let status = desk.run_json("status");
+    let versions = status["packs"].as_array().unwrap().iter().filter(|own| own["pack"] == "JP");
+    for version in versions {
+        desk.pass_loosening(&format!("withdraw JP {}", version["version"])).await;
+    }
+    assert!(client.put::<_, v1::Consent>(put, &grant).await.is_err());
+    client.put::<_, v1::Consent>(put, &refuse).await.unwrap();
+    let export: v1::ExportResponse = client.get("/v1/me/export").await.unwrap();
+    assert_eq!(export.consent.unwrap().consent, "refused");
+    let erased = client.send(http::Method::DELETE, "/v1/me", bytes::Bytes::new()).await.unwrap();
+    assert_eq!(erased.status, 202);
 }
 
 /// Zoe is none of the made-up staff. She names router, token and key, as in production.

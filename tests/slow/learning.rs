@@ -38,7 +38,7 @@ fn learn(cluster: &Cluster, words: &[&str]) -> Value {
     let file = cluster.state_dir().join("operator.token");
     let args = bailiwick_client::dev::TokenArgs {
         scope: "cluster:admin".into(),
-        ..cluster.token_args("operator", "EU-DE")
+        ..cluster.token_args("operator", "US-CA")
     };
     std::fs::write(&file, cluster.mint_token(&args)).unwrap();
     let mut command = Command::new(BINARY);

@@ -180,7 +180,7 @@ async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
         ("US", history, "no history may go"),
     ] {
         let token = cluster.mint_token(&cluster.token_args("rita", home));
-        let request = HandoverRequest { format: 1, token, after: Vec::new() };
+        let request = HandoverRequest { format: 1, token, ..HandoverRequest::default() };
         let target = RpcTarget::without_group(method);
         let refused = link.call(target, &request, LONG).await.unwrap_err();
         assert!(refused.to_string().contains(reason), "{refused}");

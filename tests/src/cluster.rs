@@ -221,8 +221,8 @@ impl Cluster {
     #[must_use]
     pub fn operator_client(&self, domain: &str) -> ApiClient {
         let scope = "items:write policy:read cluster:admin recommend";
-        let token = self
-            .mint_token(&TokenArgs { scope: scope.into(), ..self.token_args("operator", "EU-DE") });
+        let args = self.token_args("operator", &domain.to_uppercase());
+        let token = self.mint_token(&TokenArgs { scope: scope.into(), ..args });
         self.anonymous_client(domain).with_token(&token).unwrap()
     }
 

@@ -22,7 +22,7 @@ async fn ask(user: &TestUser<'_>, at: &str, method: Method, path: &str) -> RawRe
 }
 
 /// Erases a user at home, and returns the receipt.
-async fn erase(user: &TestUser<'_>) -> v1::ErasureReceipt {
+pub async fn erase(user: &TestUser<'_>) -> v1::ErasureReceipt {
     let raw = ask(user, &user.home_domain(), Method::DELETE, "/v1/me").await;
     assert_eq!(raw.status.as_u16(), 202, "{:?}", raw.body);
     let receipt: v1::ErasureReceipt = serde_json::from_slice(&raw.body).unwrap();
@@ -51,7 +51,7 @@ async fn done_everywhere(user: &TestUser<'_>, id: &str, stores: &[&str]) -> v1::
 }
 
 /// Sends events at home, and returns the answer.
-async fn send(user: &TestUser<'_>, events: Value) -> v1::RecordEventsResponse {
+pub async fn send(user: &TestUser<'_>, events: Value) -> v1::RecordEventsResponse {
     let raw = user.send_events(&user.home_domain(), &events).await.unwrap();
     bailiwick_client::parse_response(&raw).unwrap()
 }
@@ -204,7 +204,7 @@ async fn who_is_unknown_may_be_erased_too() {
 }
 
 /// Stores choices, an interest, a like and a block at the user's home.
-async fn settle(user: &TestUser<'_>, choices: Value) {
+pub async fn settle(user: &TestUser<'_>, choices: Value) {
     user.set_consent(choices).await;
     let (client, interests) =
         (user.client_at(&user.home_domain()), json!({"categories": ["noir"]}));
@@ -213,12 +213,12 @@ async fn settle(user: &TestUser<'_>, choices: Value) {
     assert_eq!(send(user, events).await.accepted, 2);
 }
 
-async fn move_home(user: &TestUser<'_>, request: Value) -> v1::MoveResponse {
+pub async fn move_home(user: &TestUser<'_>, request: Value) -> v1::MoveResponse {
     user.client_at(&user.home_domain()).post("/v1/me/move", &request).await.unwrap()
 }
 
 /// Returns the consent, likes, blocks and interests that a domain has of the user.
-async fn held_in(user: &TestUser<'_>, domain: &str) -> String {
+pub async fn held_in(user: &TestUser<'_>, domain: &str) -> String {
     let found: v1::ExportResponse =
         user.client_at(domain).get("/v1/me/export/local").await.unwrap();
     let likes =

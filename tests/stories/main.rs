@@ -14,6 +14,7 @@
 mod bad_input;
 mod erasure;
 mod everyday_input;
+mod last_word;
 mod lists;
 mod policy_model;
 

@@ -46,6 +46,7 @@ pub(super) fn first_keys() -> DomainOwners {
         roles: StaffRole::ALL.into(),
     };
     DomainOwners {
+        hosts: Vec::new(),
         places: Vec::new(),
         trial_wait_seconds: Some(0),
         keys: (0..3).map(grant).collect(),

@@ -93,7 +93,7 @@ pub(super) enum ClusterCommand {
     },
     /// Give all nodes the key of a new epoch, or the newest one if some lack it.
     NewEpoch,
-    /// Let the running nodes trust all domains in the folder's trust bundle.
+    /// Let the running nodes trust all domains in the folder's trust bundle, and the first keys in its owners.toml.
     Trust,
     /// Use the rules of the new release. The former one can't be put back afterwards.
     FinalizeUpgrade,
@@ -110,7 +110,10 @@ pub(super) struct InitArgs {
     /// A file with the issuer's public keys, if they can't be fetched. Invitations carry it.
     #[arg(long)]
     pub(super) jwks: Option<PathBuf>,
-    /// The public URL of the domain's routers.
+    /// The scopes that the issuer may grant. Add those of staff only if the provider gives them to staff alone.
+    #[arg(long, value_delimiter = ',', default_value = "recommend,events,person,guardian")]
+    pub(super) scopes: Vec<String>,
+    /// The public URL of the domain's routers. Other domains send its travelers there.
     #[arg(long)]
     pub(super) edge: Option<String>,
 }

@@ -29,6 +29,17 @@ pub(super) struct OperatorFolder {
     pub(super) domain: DomainId,
 }
 
+impl AccessArgs {
+    /// Names the folder's first domain if none is named. Any domain's nodes report on the whole cluster.
+    pub(super) fn with_any_domain(self) -> Self {
+        let mut domains = TrustBundle::load(&self.dir.join(TRUST_DIR))
+            .into_iter()
+            .flat_map(|own| own.domains.into_keys());
+        let first = domains.find(|domain| self.dir.join(domain.as_str()).is_dir());
+        Self { domain: self.domain.or(first), ..self }
+    }
+}
+
 impl OperatorFolder {
     pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
         let (dir, shown) = (access.dir.clone(), access.dir.display());

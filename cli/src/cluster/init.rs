@@ -12,9 +12,10 @@ impl InitArgs {
         let edge = self.edge.as_deref().map(|url| format!("edge = {}\n", toml::Value::from(url)));
         format!(
             "# Each invitation carries these settings. A node takes all of them, a router the table [tokens].\n\
-             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\nissuer = {}\n",
+             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\nissuer = {}\nscopes = {}\n",
             edge.unwrap_or_default(),
-            toml::Value::from(self.issuer.as_str())
+            toml::Value::from(self.issuer.as_str()),
+            toml::Value::from(self.scopes.clone())
         )
     }
 
@@ -34,6 +35,11 @@ impl InitArgs {
         secret::replace_public_file(&home.join(SETTINGS_FILE), settings.as_bytes())?;
         if let Some(jwks) = jwks {
             secret::replace_public_file(&home.join(JWKS_FILE), &jwks)?;
+        }
+        if self.edge.is_none() {
+            eprintln!(
+                "Without --edge, the users of {domain} can't consent or erase at the routers of other domains."
+            );
         }
         print_line(format_args!(
             "Domain {domain} of cluster {} is ready in {}. Back the folder up, and keep it off the nodes.\n\

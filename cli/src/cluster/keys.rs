@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
+use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
+use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{Credentials, EpochKey};
 
 use super::OperatorSession;
 use super::survey::ClusterSurvey;
-use crate::setup::{OperationError, print_line};
+use crate::setup::{OperationError, print_line, read_or_empty};
 
 const ISSUER_LIFETIME: Duration = Duration::from_secs(8 * 7 * 24 * 60 * 60);
 
@@ -101,6 +103,16 @@ impl OperatorSession {
         let names = Vec::from_iter(self.folder.bundle.domains.keys().map(|domain| domain.as_str()))
             .join(", ");
         print_line(format_args!("The nodes and routers of {} trust {names}.", self.domain()));
+        let owners = read_or_empty(&self.folder.dir.join(TRUST_DIR).join(OWNERS_FILE))?;
+        let file = OwnersFile::parse(&owners)
+            .map_err(|why| OperationError::refused(format!("{OWNERS_FILE}: {why}")))?;
+        if file.domains.contains_key(&self.folder.domain) {
+            self.state(Action::StateOwners(owners)).await?;
+            print_line(format_args!(
+                "Domain {} has policy keys. From now on only `bailiwick policy key` changes them.",
+                self.domain()
+            ));
+        }
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ impl ClusterArgs {
         match command {
             ClusterCommand::Init(args) => args.run(&access),
             ClusterCommand::Invite(args) => open()?.invite(&args).await.map(print_line),
-            ClusterCommand::Status { json } => open()?.show_status(json).await,
+            ClusterCommand::Status { json } => StatusArgs { access, json }.run().await,
             ClusterCommand::Drain { name, undo: false } => open()?.drain(&name).await,
             ClusterCommand::Drain { name, undo: true } => open()?.resume(&name).await,
             ClusterCommand::Remove { name } => open()?.remove(&name).await,
@@ -49,6 +49,6 @@ impl ClusterArgs {
 
 impl StatusArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        OperatorSession::open(&self.access)?.show_status(self.json).await
+        OperatorSession::open(&self.access.with_any_domain())?.show_status(self.json).await
     }
 }

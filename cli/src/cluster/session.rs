@@ -139,8 +139,12 @@ impl OperatorSession {
         }
         let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
         let survey = choose_survey(asked).await.map_err(|last| {
+            let mend = match last.to_string().contains("certificate expired") {
+                true => "follow `All certificates have ended` in the runbook",
+                false => "check that one runs, or name it with --node",
+            };
             OperationError::refused(format!(
-                "no node of {} answers ({last}): check that one runs, or name it with --node",
+                "no node of {} answers ({last}): {mend}",
                 self.domain()
             ))
         })?;

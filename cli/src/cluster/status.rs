@@ -1,5 +1,7 @@
 //! `bailiwick status`: the cluster in words.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::time::DAY_SECONDS;
 use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::v1;
@@ -9,6 +11,8 @@ use super::survey::ClusterSurvey;
 use crate::setup::{OperationError, print_line};
 
 const START_FAILURE: &str = "it can't start";
+/// A router renews its lease each second.
+const ROUTER_SILENCE_S_MAX: u64 = 5;
 
 fn describe_node(node: &v1::NodeStatus) -> String {
     let state = match (node.reachable, node.ready, node.draining) {
@@ -27,6 +31,16 @@ fn describe_node(node: &v1::NodeStatus) -> String {
     ];
     let facts = Vec::from_iter(facts.into_iter().flatten()).join(", ");
     format!("  {:<18} {:<12} {state:<10} {facts}", node.node, node.region).trim_end().to_owned()
+}
+
+/// Returns the seconds since each router of a domain last called any of its nodes.
+fn list_routers(domain: &v1::DomainStatus) -> BTreeMap<&str, u64> {
+    let mut routers = BTreeMap::new();
+    for (name, &silence) in domain.nodes.iter().flat_map(|node| &node.routers) {
+        let least = routers.entry(name.as_str()).or_insert(silence);
+        *least = silence.min(*least);
+    }
+    routers
 }
 
 fn describe_group(group: &v1::GroupStatus) -> String {
@@ -59,8 +73,14 @@ fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
             faults.push(format!("{name}: {why}"));
         } else {
             faults.push(format!(
-                "{name} does not answer: read its log or /readyz, or run `bailiwick doctor` there; if it is lost, `bailiwick cluster replace {name}`"
+                "{name} does not answer its peers: check that its UDP port (7000) is open, read its log or /readyz, or run `bailiwick doctor` there; if it is lost, `bailiwick cluster replace {name}`"
             ));
+        }
+    }
+    for domain in &status.domains {
+        let routers = list_routers(domain);
+        if !routers.is_empty() && routers.values().all(|silence| *silence > ROUTER_SILENCE_S_MAX) {
+            faults.push(format!("no router of {} calls its nodes: start one", domain.domain));
         }
     }
     for group in &status.groups {
@@ -91,6 +111,10 @@ fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
                 domain.domain
             ));
         }
+        if list_routers(domain).is_empty() {
+            notes
+                .push(format!("no router of {} has called, so apps can't reach it", domain.domain));
+        }
         if domain.nodes.iter().any(|node| node.holds_upgrade) {
             notes.push(format!("domain {} keeps the former release's rules until `bailiwick cluster finalize-upgrade`", domain.domain));
         }
@@ -107,6 +131,10 @@ fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String
     for domain in &status.domains {
         lines.extend([String::new(), format!("Domain {}", domain.domain)]);
         lines.extend(domain.nodes.iter().map(describe_node));
+        lines.extend(list_routers(domain).into_iter().map(|(name, silence)| match silence {
+            0..=ROUTER_SILENCE_S_MAX => format!("  {name:<18} router"),
+            _ => format!("  {name:<18} router       silent for {silence} s"),
+        }));
     }
     lines.extend([String::new(), "Groups".to_owned()]);
     lines.extend(status.groups.iter().map(describe_group));
@@ -148,7 +176,7 @@ impl OperatorSession {
         let mut faults = list_faults(&survey.status);
         if survey.status.domains.is_empty() {
             faults.push(format!(
-                "{} has not joined a cluster yet: wait, or read its log",
+                "{} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log",
                 survey.source
             ));
         }

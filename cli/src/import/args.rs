@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bailiwick_client::RouterArgs;
-use bailiwick_import::places::place_to_code;
+use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
     ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress, parse_age_band,
 };

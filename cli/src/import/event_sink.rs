@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_core::policy::AgeBand;
 use bailiwick_import::{EventRow, RowReport};
 use bailiwick_proto::v1;
 use http::Method;
@@ -18,6 +19,7 @@ use super::retrying_client::{ClusterClients, RetryingClient};
 
 /// The rows of one call. They stay far below the limit of 64 MiB.
 const CALL_ROWS: usize = 5000;
+const SEVERAL_HOMES: &str = "the person's rows name homes in several domains; correct them, or use `--column home=` and --home";
 
 pub(super) struct EventSink {
     homes: HomeDirectory,
@@ -63,9 +65,29 @@ impl EventSink {
         })
     }
 
-    async fn send_by_domain(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
+    /// Leaves out the people whose rows name homes in several domains. Such a country is that of a trip or of a parcel.
+    fn keep_one_home(&mut self, events: &mut Vec<NumberedEvent>) {
+        let mut is_kept = Vec::with_capacity(events.len());
+        for rows in events.chunk_by(|(_, a), (_, b)| a.person == b.person) {
+            let mut domains =
+                rows.iter().filter_map(|(_, own)| self.homes.find_domain(own.home.as_ref()));
+            let first = domains.next();
+            let has_one = domains.all(|domain| Some(domain) == first);
+            for (line, _) in rows.iter().filter(|(_, own)| !has_one && own.of.is_none()) {
+                self.left_out.add_row(*line, SEVERAL_HOMES);
+            }
+            is_kept.extend(rows.iter().map(|_| has_one));
+        }
+        let mut is_kept = is_kept.into_iter();
+        events.retain(|_| is_kept.next() == Some(true));
+    }
+
+    async fn send_by_domain(&mut self, mut events: Vec<NumberedEvent>) -> Result<(), ImportError> {
         let homes = events.iter().filter_map(|(_, event)| event.home.as_ref());
         self.homes.resolve_homes(homes.collect()).await?;
+        events.sort_by(|(_, a), (_, b)| a.person.cmp(&b.person));
+        self.keep_one_home(&mut events);
+        events.chunk_by_mut(|(_, a), (_, b)| a.person == b.person).for_each(spread_strictest);
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -87,6 +109,7 @@ impl EventSink {
             self.stored.duplicates += u64::from(answer.duplicates);
             self.stored.undone += u64::from(answer.undone);
             self.stored.not_undone += u64::from(answer.not_undone);
+            self.stored.conflicts += u64::from(answer.conflicts);
             self.left_out.add_report(left_out);
         }
         Ok(())
@@ -132,13 +155,24 @@ impl BatchSink for EventSink {
     }
 }
 
+/// Writes the youngest age and any refusal into all rows of one person, since they may need several calls.
+fn spread_strictest(rows: &mut [NumberedEvent]) {
+    let ages = rows.iter().filter_map(|(_, own)| own.age_band.as_deref()?.parse::<AgeBand>().ok());
+    let youngest = ages.filter(|age| *age != AgeBand::Unknown).min_by_key(|age| age.lower_bound());
+    let mut consents = rows.iter().filter_map(|(_, own)| own.consent.clone());
+    let refusal = consents.rfind(|consent| matches!(consent.as_str(), "refused" | "withdrawn"));
+    for (_, own) in rows {
+        own.age_band = youngest.map(|age| age.to_string()).or(own.age_band.take());
+        own.consent = refusal.clone().or(own.consent.take());
+    }
+}
+
 /// Returns the answer to each call, and its left-out rows by their lines in the file.
 async fn send_events(
     router: &RetryingClient,
-    mut events: Vec<NumberedEvent>,
+    events: Vec<NumberedEvent>,
     progress: &ProgressBar,
 ) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {
-    events.sort_by(|(_, a), (_, b)| a.person.cmp(&b.person));
     let mut answers = Vec::new();
     for call in events.chunks(CALL_ROWS) {
         let answer: v1::ImportEventsResponse = router

@@ -1,6 +1,6 @@
 //! `bailiwick import events`.
 
-use bailiwick_import::places::place_to_code;
+use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
     ColumnRole, EventFile, EventOptions, EventRow, Interpretation, ItemFile, ReadOptions,
     ReadSummary, RowReport,

@@ -47,6 +47,11 @@ impl HomeDirectory {
         Ok(())
     }
 
+    /// Returns the domain of a resolved home.
+    pub(super) fn find_domain(&self, home: Option<&String>) -> Option<&String> {
+        self.domains.get(home?)
+    }
+
     /// Returns the domain and the router of a resolved home, or the reason why its rows can't be sent.
     ///
     /// Without a home, that of the only token holds.

@@ -1,6 +1,6 @@
 //! `bailiwick import items`.
 
-use bailiwick_import::places::place_to_code;
+use bailiwick_core::places::place_to_code;
 use bailiwick_import::{ItemFile, ItemRow, ReadSummary, RowReport};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::validate_item;

@@ -20,6 +20,7 @@ pub(super) struct StoredEvents {
     pub(super) left_out: u64,
     pub(super) undone: u64,
     pub(super) not_undone: u64,
+    pub(super) conflicts: u64,
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -188,7 +189,14 @@ fn format_outcome(outcome: ImportOutcome) -> String {
             left_out,
             undone,
             not_undone,
+            conflicts,
         }) => {
+            let conflicts = match conflicts {
+                0 => String::new(),
+                _ => format!(
+                    "\n{conflicts} rows refuse for a person who has consented in an app. They are not linked, and that consent stays: withdraw it with PUT /v1/me/consent."
+                ),
+            };
             let undone = match undone + not_undone {
                 0 => String::new(),
                 _ => format!(
@@ -206,7 +214,7 @@ fn format_outcome(outcome: ImportOutcome) -> String {
                 ""
             };
             format!(
-                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{undone}{why}{next}"
+                "{linked} linked to their person, {counted} counted, {duplicates} stored before, {left_out} left out.{conflicts}{undone}{why}{next}"
             )
         }
     }

@@ -5,16 +5,20 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bailiwick_auth::{TokenSettings, TokenVerifier};
+use bailiwick_auth::{TokenSettings, TokenVerifier, VerifiedToken};
+use bailiwick_base::TaskSupervisor;
+use bailiwick_base::clock::system_clock;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_node::machine::DiskSpace;
 use bailiwick_node::start::check_files;
+use bailiwick_pages::console::reveal_controls;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_router::RouterConfig;
 use futures::future::join_all;
+use http::header::AUTHORIZATION;
 
 use crate::setup::{OperationError, print_line};
 
@@ -25,6 +29,9 @@ pub(crate) struct DoctorArgs {
     /// The configuration of the node or router. The default is the one that `join` has written.
     #[arg(long)]
     config: Option<PathBuf>,
+    /// Only say how this token is read, and why it fails. With `-` it comes from standard input.
+    #[arg(long)]
+    token: Option<String>,
 }
 
 /// Prints each check as it is made, and counts the problems.
@@ -74,6 +81,34 @@ impl DoctorReport {
 
     fn check_tokens(&mut self, tokens: TokenSettings) {
         self.record("the settings of the login can be used", TokenVerifier::open(tokens).err());
+    }
+
+    async fn check_token(
+        &mut self,
+        tokens: TokenSettings,
+        token: &str,
+    ) -> Result<(), OperationError> {
+        let token = match token {
+            "-" => std::io::read_to_string(std::io::stdin()).map_err(OperationError::refused)?,
+            token => token.to_owned(),
+        };
+        let token = token.split_whitespace().next_back().unwrap_or_default();
+        let verifier = TokenVerifier::open(tokens).map_err(OperationError::refused)?;
+        let (tasks, mut headers) = (TaskSupervisor::new(), http::HeaderMap::new());
+        headers.extend(format!("Bearer {token}").parse().map(|value| (AUTHORIZATION, value)));
+        verifier.follow_providers(&tasks);
+        verifier.fetch_missing_key(&headers).await;
+        let reading = verifier.explain(token);
+        for field in &reading.fields {
+            print_line(format_args!("      {}", reveal_controls(field)));
+        }
+        let verified = verifier.verify(token, system_clock());
+        self.record(verified.as_ref().map(describe_token).unwrap_or_default(), verified.err());
+        for advice in &reading.advice {
+            self.record("", [reveal_controls(advice)]);
+        }
+        tasks.shutdown(Duration::ZERO).await;
+        Ok(())
     }
 
     async fn check_process(&mut self, mut admin: SocketAddr) {
@@ -133,6 +168,17 @@ impl DoctorReport {
     }
 }
 
+fn describe_token(token: &VerifiedToken) -> String {
+    let scopes = Vec::from_iter(token.scopes.iter().map(|scope| scope.as_str())).join(" ");
+    format!(
+        "it names the user {:?} of {}: home {}, age {}, scopes [{scopes}]",
+        token.user_subject().as_str(),
+        token.issuer,
+        token.home.to_canonical(),
+        token.age_band
+    )
+}
+
 impl DoctorArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         let usual = [
@@ -153,14 +199,18 @@ impl DoctorArgs {
         // Only a router has a location.
         if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("location")) {
             let config = bailiwick_router::RawConfig::read(&file).and_then(RouterConfig::try_from);
-            list.check_router(config.map_err(OperationError::refused)?).await;
+            let config = config.map_err(OperationError::refused)?;
+            match &self.token {
+                Some(token) => list.check_token(config.tokens, token).await?,
+                None => list.check_router(config).await,
+            }
         } else {
-            list.check_node(
-                RawConfig::load(&file)
-                    .and_then(NodeConfig::try_from)
-                    .map_err(OperationError::refused)?,
-            )
-            .await;
+            let config = RawConfig::load(&file).and_then(NodeConfig::try_from);
+            let config = config.map_err(OperationError::refused)?;
+            match &self.token {
+                Some(token) => list.check_token(config.tokens, token).await?,
+                None => list.check_node(config).await,
+            }
         }
         match list.problem_count {
             0 => Ok(()),

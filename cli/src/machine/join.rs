@@ -45,6 +45,7 @@ pub(crate) struct JoinArgs {
     #[arg(long, default_value = "/var/lib/bailiwick")]
     data_dir: PathBuf,
     /// The name under which others reach this machine. The default is the invitation's, or else the host name.
+    /// It also corrects the name of a node that has joined.
     #[arg(long)]
     host: Option<String>,
     /// The IP address to listen on.
@@ -59,6 +60,28 @@ pub(crate) struct JoinArgs {
 
 fn write_file(path: &Path, text: &str) -> Result<(), FileError> {
     secret::replace_public_file(path, text.as_bytes())
+}
+
+/// Puts `host` into the addresses under `[advertise]`. The rest of the file stays as the operator has left it.
+fn advertise_host(config: &Path, host: &str) -> Result<(), OperationError> {
+    let before = read_or_empty(config)?;
+    let mut text = before.clone();
+    let table: toml::Table = text.parse().map_err(OperationError::refused)?;
+    let section = text.find("[advertise]").unwrap_or(text.len());
+    let advertised = table.get("advertise").and_then(toml::Value::as_table).into_iter().flatten();
+    for old in advertised.filter_map(|(_, address)| address.as_str()) {
+        let Some(port) = old.rsplit(':').next().and_then(|port| port.parse().ok()) else {
+            continue;
+        };
+        let [new, _] = advertised_addresses(host, port)?;
+        let rest = text.split_off(section);
+        text += &rest.replacen(&format!("\"{old}\""), &format!("\"{new}\""), 1);
+    }
+    if text != before {
+        write_file(config, &text)?;
+        tracing::info!("{} now names the host {host}", config.display());
+    }
+    Ok(())
 }
 
 /// Kubernetes gives the files of a volume to a group at each mount, and the node refuses such keys.
@@ -111,6 +134,9 @@ impl JoinArgs {
                 joiner.identity.name,
                 config.display()
             );
+        }
+        if let (Some(host), ProcessRole::Node) = (&self.host, role) {
+            advertise_host(&config, host)?;
         }
         match (self.no_serve, role) {
             (true, _) => Ok(()),

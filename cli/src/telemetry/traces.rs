@@ -1,9 +1,11 @@
 //! Sends traces by OTLP over HTTP. The usual `OTEL_*` variables set the address, headers and sampling.
 
 use std::error::Error;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bailiwick_net::trace::{ALLOWED_ATTRIBUTES, TRACE_TARGET};
+use futures::FutureExt as _;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use opentelemetry_otlp::WithHttpConfig as _;
@@ -24,14 +26,29 @@ struct BlockingClient(reqwest::blocking::Client);
 #[tonic::async_trait]
 impl HttpClient for BlockingClient {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let answer = self.0.execute(request.map(Vec::from).try_into()?)?.error_for_status()?;
-        Ok(Response::builder().status(answer.status()).body(answer.bytes()?)?)
+        let answer = self.0.execute(request.map(Vec::from).try_into()?)?;
+        // The exporter decides by the status and `Retry-After` whether to try again.
+        let mut response = Response::new(Bytes::new());
+        (*response.status_mut(), *response.headers_mut()) =
+            (answer.status(), answer.headers().clone());
+        *response.body_mut() = answer.bytes()?;
+        Ok(response)
     }
 }
 
 /// Drops all that is not on the allow-list, whoever has added it to a span.
 #[derive(Debug)]
 struct AllowListExporter<E>(E);
+
+/// Tells of the first failed export, and again after each success. The exporter's crate logs nothing.
+fn log_outcome(outcome: &OTelSdkResult) {
+    static IS_FAILING: AtomicBool = AtomicBool::new(false);
+    match (IS_FAILING.swap(outcome.is_err(), Ordering::Relaxed), outcome) {
+        (false, Err(error)) => tracing::warn!(%error, "traces don't reach the collector"),
+        (true, Ok(())) => tracing::info!("traces reach the collector again"),
+        _ => {}
+    }
+}
 
 impl<E: SpanExporter> SpanExporter for AllowListExporter<E> {
     fn export(&self, mut batch: Vec<SpanData>) -> impl Future<Output = OTelSdkResult> + Send {
@@ -40,7 +57,7 @@ impl<E: SpanExporter> SpanExporter for AllowListExporter<E> {
                 .retain(|attribute| ALLOWED_ATTRIBUTES.contains(&attribute.key.as_str()));
             (span.events, span.links, span.status) = Default::default();
         }
-        self.0.export(batch)
+        self.0.export(batch).inspect(log_outcome)
     }
 
     fn set_resource(&mut self, resource: &Resource) {

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use bailiwick_core::ids::{EventId, ItemId, Jurisdiction, Subject};
-use bailiwick_import::places::{find_country_code, resolve_jurisdiction};
+use bailiwick_core::places::{find_country_code, resolve_jurisdiction};
 use bailiwick_proto::v1;
 
 use super::folder::DatasetFolder;

@@ -17,9 +17,10 @@ fn format_tokens_section(layout: &StateLayout) -> String {
     let clients: Vec<String> =
         CLIENTS.iter().map(|(azp, service)| format!("{azp} = {service:?}")).collect();
     format!(
-        "[tokens]\njwks = {}\nissuers = [{ISSUER:?}]\naudience = {AUDIENCE:?}\nclients = {{ {} }}\n",
+        "[tokens]\njwks = {}\nissuers = [{ISSUER:?}]\naudience = {AUDIENCE:?}\nclients = {{ {} }}\nscopes = {:?}\n",
         quote_path(&layout.jwks_file()),
-        clients.join(", ")
+        clients.join(", "),
+        bailiwick_auth::TokenScope::ALL.map(bailiwick_auth::TokenScope::as_str)
     )
 }
 

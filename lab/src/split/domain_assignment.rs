@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use bailiwick_import::places::is_eu_member;
+use bailiwick_core::places::is_eu_member;
 
 /// The number of domains with which some countries have a fixed domain. These domains are the European Union, the
 /// United States and India.

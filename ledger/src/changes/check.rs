@@ -220,21 +220,40 @@ impl Ledger {
             LawChange::Claim(place) => {
                 return self.check_not_foreign(domain, place).map(|()| StatementVerdict::Accepted);
             }
+            LawChange::Host(pack) => {
+                return self.check_host(origin, pack).map(|()| StatementVerdict::Accepted);
+            }
         }
         let next = self.packs_after(change);
         self.packs.check_successor(&next)?;
         // A suspension could hide a loosening, and a new parent could lead a place out of a suspension.
-        let suspensions = self.suspensions_except(None);
+        let suspensions =
+            if self.keeps_lineage(change) { Vec::new() } else { self.suspensions_except(None) };
         let is_nowhere_laxer =
             std::iter::once(&[][..]).chain(suspensions.chunks(1)).all(|holding| {
-                let [old, new] =
-                    [&self.packs, &next].map(|packs| packs.newest().set.with_suspensions(holding));
+                let [old, new] = [&self.packs, &next].map(|packs| {
+                    packs.newest().set.with_suspensions(holding).with_hosts(self.list_hosts())
+                });
                 matches!(
                     compare_sets(&old, &new, origin.day),
                     StrictnessChange::Same | StrictnessChange::Tightening
                 )
             });
         Ok(if is_nowhere_laxer { StatementVerdict::Tightening } else { StatementVerdict::Accepted })
+    }
+
+    /// Returns whether a change leaves every place under the same packs and domain, and so under the same suspensions.
+    fn keeps_lineage(&self, change: &LawChange) -> bool {
+        let LawChange::Pack(new) = change else { return false };
+        let is_alike = |old: &PackFile| {
+            (old.schema(), old.parent(), old.codes(), old.domain(), old.transfers())
+                == (new.schema(), new.parent(), new.codes(), new.domain(), new.transfers())
+        };
+        let versions =
+            self.packs.iter().filter(|own| own.is_current() && own.file.pack() == new.pack());
+        let mut versions = versions.map(|own| &*own.file).peekable();
+        versions.peek().is_some()
+            && versions.all(|old| is_alike(old) && old.effective_from() <= new.effective_from())
     }
 
     fn check_new_version(&self, domain: &DomainId, file: &PackFile, today: Date) -> CheckResult {

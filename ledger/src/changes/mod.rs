@@ -6,6 +6,7 @@
 //! ```
 //! People sign the first four steps. The domain's nodes state the start, and that all nodes know the change.
 
+mod bounds;
 mod check;
 mod record;
 

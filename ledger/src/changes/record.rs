@@ -92,8 +92,11 @@ impl Ledger {
         let draft = self.drafts.get_mut(id)?;
         draft.phase = DraftPhase::Spreading(position);
         change_packs(&mut self.packs, &draft.change, id, position);
-        if let LawChange::Claim(place) = &draft.change {
+        if let LawChange::Claim(place) | LawChange::Host(place) = &draft.change {
             self.claims.insert(place.clone(), draft.domain.clone());
+        }
+        if let LawChange::Host(pack) = &draft.change {
+            self.hosts.insert(pack.clone(), draft.domain.clone());
         }
         Some(())
     }
@@ -139,7 +142,7 @@ impl Ledger {
                         suspension.phase = SuspensionPhase::Lifted;
                     }
                 }
-                LawChange::Claim(_) => {}
+                LawChange::Claim(_) | LawChange::Host(_) => {}
             }
         }
     }
@@ -165,6 +168,6 @@ fn change_packs(packs: &mut PackArchive, change: &LawChange, draft: &str, positi
             position,
         }),
         LawChange::Withdraw(pack, version) => packs.set_phase(pack, *version, PackPhase::Leaving),
-        LawChange::Lift(_) | LawChange::Claim(_) => {}
+        LawChange::Lift(_) | LawChange::Claim(_) | LawChange::Host(_) => {}
     }
 }

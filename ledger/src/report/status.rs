@@ -48,7 +48,7 @@ impl Ledger {
         let domains = self.domains().keys().filter_map(|domain| match self.staff.get(domain) {
             None => Some(format!(
                 "domain {domain} has no policy key, so any file in policies_dir changes its law; \
-                 put the first keys into owners.toml"
+                 put the first keys into pki/trust/owners.toml, and run `bailiwick cluster trust`"
             )),
             Some(staff) if staff.wait_seconds < LOOSENING_WAIT_SECONDS => Some(format!(
                 "domain {domain} is on trial: a loosening waits {} s instead of 24 hours",
@@ -184,6 +184,9 @@ impl Ledger {
             LawChange::Claim(place) => {
                 (report.kind, report.pack) = ("claim".into(), Some(place.to_string()))
             }
+            LawChange::Host(pack) => {
+                (report.kind, report.pack) = ("host".into(), Some(pack.to_string()))
+            }
         }
         report
     }
@@ -198,6 +201,7 @@ impl Ledger {
                 format!("the end of the suspension of {}", self.name_suspension(id))
             }
             LawChange::Claim(place) => format!("the claim to {place}"),
+            LawChange::Host(pack) => format!("the hosting of {pack}"),
         }
     }
 

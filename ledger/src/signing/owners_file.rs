@@ -38,6 +38,9 @@ pub struct DomainOwners {
     /// The places that the domain claims, besides those whose people live in it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub places: Vec<Jurisdiction>,
+    /// The packs that the domain hosts from its start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<Jurisdiction>,
     /// The wait of a loosening in a trial cluster, instead of 24 hours. The status warns of it.
     pub trial_wait_seconds: Option<u32>,
     /// The first keys.
@@ -71,6 +74,7 @@ impl DomainOwners {
         FirstStaff {
             keys: self.keys.iter().map(first_key).collect(),
             places: self.places.iter().map(ToString::to_string).collect(),
+            hosts: self.hosts.iter().map(ToString::to_string).collect(),
             wait_seconds: self.trial_wait_seconds.unwrap_or(LOOSENING_WAIT_SECONDS),
         }
     }

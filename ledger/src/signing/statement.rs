@@ -73,6 +73,8 @@ pub enum DraftChange {
     Lift { suspension: String },
     /// The claim to a place that no domain owns.
     Claim { place: Jurisdiction },
+    /// The hosting of a pack whose own domain the cluster lacks. It claims the place too.
+    Host { place: Jurisdiction },
 }
 
 /// A person's key with its rights.

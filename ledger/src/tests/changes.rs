@@ -225,3 +225,60 @@ fn a_place_that_leaves_a_suspended_parent_is_loosened() {
     assert_refused(cluster.take_steps(&id, "ada activate"), "the law has changed");
     assert_eq!(cluster.answer_in("NO"), "contextual@eu");
 }
+
+#[test]
+fn a_domain_hosts_a_place_while_the_pack_reaches_it() {
+    const UK: &str = include_str!("../../../deploy/policies/UK.toml");
+    let mut cluster = TestCluster::empty();
+    cluster.join("eu", &[EU, EU_DE, UK]);
+    cluster.join("us", &[US]);
+    cluster.appoint_staff();
+    let host = |place: &str| DraftChange::Host { place: place.parse().unwrap() };
+    assert_refused(cluster.draft(host("US"), None), "belongs to domain us");
+    assert_refused(cluster.draft(host("DE"), None), "lives in domain eu");
+    assert_refused(cluster.draft(host("XX"), None), "no pack");
+    let draft = cluster.draft(host("GB"), None).unwrap();
+    assert!(cluster.answer_in("GB").ends_with("@uk"));
+    cluster.loosen(&draft);
+    assert!(cluster.answer_in("GB").ends_with("@eu"));
+    let uk = "UK".parse().unwrap();
+    let elsewhere = cluster.ledger.law_in_force().with_hosts([(uk, "us".parse().unwrap())].into());
+    let rules = elsewhere.resolve_place(&"GB".parse().unwrap(), cluster.now.utc_date().unwrap());
+    assert_eq!(rules.domain.unwrap().as_str(), "uk", "a host needs a transfer");
+    // The end of the transfer would lead the place out of a suspension of the whole domain.
+    let suspend =
+        StaffAction::Suspend { place: None, target: "profiling".into(), reason: "a ruling".into() };
+    cluster.act("ada", suspend).unwrap();
+    let narrower = UK.replace(r#""eu", "#, "").replacen("\nversion = ", "\nversion = 9", 1);
+    let draft = cluster.draft_pack(&narrower).unwrap();
+    assert_refused(cluster.take_steps(&draft, "ada submit, ben approve, ada activate"), "1 of 2");
+    cluster.join("uk", &[]);
+    assert!(cluster.answer_in("GB").ends_with("@eu"));
+}
+
+#[test]
+fn suspensions_and_a_key_s_statements_have_bounds() {
+    let mut cluster = TestCluster::new();
+    let act = |cluster: &mut TestCluster, action| {
+        let signed = cluster.sign("ada", action);
+        cluster.ledger.check_bounds(&eu(), &signed, cluster.now).and_then(|()| cluster.send(signed))
+    };
+    let suspend = |place: Option<String>| StaffAction::Suspend {
+        place: place.map(|place| place.parse().unwrap()),
+        target: "profiling".into(),
+        reason: "a ruling".into(),
+    };
+    for number in 0..32 {
+        act(&mut cluster, suspend(Some(format!("EU-DE-{number}")))).unwrap();
+    }
+    assert_refused(act(&mut cluster, suspend(Some("de-7".into()))), "holds already");
+    assert_refused(act(&mut cluster, suspend(Some("FR".into()))), "suspend the whole domain");
+    let add_key = |number| StaffAction::AddKey(grant(&format!("p{number}"), &[StaffRole::Author]));
+    for number in 32..200 {
+        act(&mut cluster, add_key(number)).unwrap();
+    }
+    assert_refused(act(&mut cluster, add_key(200)), "in 24 hours");
+    act(&mut cluster, suspend(None)).unwrap();
+    cluster.now.0 += 25 * HOUR_MS;
+    act(&mut cluster, add_key(200)).unwrap();
+}

@@ -31,6 +31,7 @@ fn state(consent: &str, sensitive: &str, toggle: &str) -> ConsentState {
         revision: 7,
         changed_at: ISSUED,
         asked_at: ISSUED,
+        ..ConsentState::default()
     }
 }
 

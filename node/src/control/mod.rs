@@ -7,6 +7,7 @@ mod proposal;
 mod snapshot_audit;
 mod state;
 mod unsigned;
+mod verdicts;
 
 pub use bailiwick_ledger::{DomainRecord, NodeRecord};
 pub use learning::{

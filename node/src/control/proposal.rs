@@ -5,6 +5,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{LimitKind, PackFile};
+use bailiwick_ledger::{DraftChange, StaffAction, StaffStatement};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::statement_body::Content;
@@ -93,12 +94,22 @@ pub(super) fn find_later_version(
     statement: &DomainStatement,
 ) -> Option<(LogVersion, &'static str)> {
     let machines = (LogVersion::SIXTH, "host names and changes of machines");
+    let hosts = (LogVersion::NINTH, "hosted places");
+    let is_hosting = |statement: StaffStatement| {
+        matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
+    };
     let source = match StatementBody::decode(statement.body.as_slice()).ok()?.content? {
         Content::Node(node) => {
             return NodeRecord::from_proto(&node)?.has_host_name().then_some(machines);
         }
         Content::Machine(_) => return Some(machines),
         Content::PackFile(pack) => pack.source,
+        Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
+        Content::Staff(signed)
+            if StaffStatement::parse(&signed.statement).is_ok_and(is_hosting) =>
+        {
+            return Some(hosts);
+        }
         Content::Staff(signed) => signed.source?,
         _ => return None,
     };

@@ -17,6 +17,7 @@ use parking_lot::RwLock;
 use prost::Message as _;
 
 use super::learning::adopt_shared_row;
+use super::verdicts::VerdictCache;
 use crate::proofs::KEY_ROW_PREFIX;
 
 /// The number of rows read at a time.
@@ -27,6 +28,8 @@ const ROWS_PER_PAGE: usize = 500;
 pub struct ControlView {
     /// The packs in force.
     pub packs: Arc<PackSet>,
+    /// The verdicts of these packs.
+    pub(crate) verdicts: Arc<VerdictCache>,
     /// The signed statements. The packs, nodes and domains here follow from them.
     pub ledger: Arc<Ledger>,
     /// Nodes by domain and name.
@@ -49,6 +52,7 @@ impl Default for ControlView {
     fn default() -> Self {
         Self {
             packs: Arc::new(PackSet::empty()),
+            verdicts: Arc::default(),
             ledger: Arc::default(),
             nodes: BTreeMap::new(),
             domains: BTreeMap::new(),
@@ -184,7 +188,7 @@ impl ControlView {
     }
 
     fn adopt_ledger(&mut self, ledger: &Arc<Ledger>) {
-        self.packs = Arc::new(ledger.law_in_force());
+        (self.packs, self.verdicts) = (Arc::new(ledger.law_in_force()), Arc::default());
         (self.nodes, self.domains) = (ledger.nodes().clone(), ledger.domains().clone());
         self.ledger = Arc::clone(ledger);
     }

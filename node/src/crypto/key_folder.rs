@@ -91,21 +91,23 @@ impl KeyFolder {
         }?)
     }
 
-    /// Replaces each plain epoch key by its wrapped form. Returns their number.
+    /// Wraps every epoch key under the newest version of Vault's key, and removes the plain ones. Returns their number.
     ///
     /// # Errors
     /// [`SealError`]. A plain file goes only after its wrapped form is on disk.
-    pub async fn wrap_plain_epochs(&self) -> Result<usize, SealError> {
+    pub async fn wrap_epochs(&self) -> Result<usize, SealError> {
         self.vault
             .as_ref()
             .ok_or_else(|| SealError::Vault("the configuration has no table [vault]".into()))?;
-        let plain = read_plain_epochs(&self.dir)?;
-        for (epoch, key) in &plain {
+        let keys = self.read_epochs().await?;
+        for (epoch, key) in &keys {
             self.write_epoch(*epoch, key).await?;
             let path = self.dir.join(epoch_file_name(*epoch, PLAIN_ENDING));
-            fs::remove_file(&path).map_err(SealError::io("remove", &path))?;
+            if path.exists() {
+                fs::remove_file(&path).map_err(SealError::io("remove", &path))?;
+            }
         }
-        Ok(plain.len())
+        Ok(keys.len())
     }
 
     /// Reads all secrets that a new node of the domain needs.

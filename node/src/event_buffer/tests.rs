@@ -25,6 +25,7 @@ fn batch(id: &str, received: UnixMillis) -> BufferedBatch {
             age_band: AgeBand::SixteenSeventeen,
             age_assurance: AgeAssurance::Verified,
             gpc: GlobalPrivacyControl::Sent,
+            stated_at: received.plus_ms(-7),
         },
         events: vec![test_event(id, "canary-item", "like")],
     }

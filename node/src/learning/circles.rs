@@ -9,11 +9,13 @@ use bailiwick_core::learning::{
     CirclePlan, CircleTerms, LearningCircle, LearningCircles, LearningLaw, PlannedNoise,
     PrivacyBudget, PrivacyCost, WIDE_COST_MAX,
 };
+use bailiwick_core::policy::LimitValues;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{
     LearningPhase, LearningRun, ModelManifest, Models, StoredCircleTerms,
 };
 use jiff::civil::Date;
+use prost::Message;
 
 use super::{FederatedLearning, privacy_budget};
 use crate::control::{ControlView, is_running, list_manifests, remove_model, total_privacy_cost};
@@ -67,6 +69,21 @@ impl CircleView {
         LearningLaw { packs: &self.control.packs, day: self.now.utc_date().unwrap_or(Date::ZERO) }
     }
 
+    /// Returns whether the sums, checkpoints and models of a run may be in `domain` today.
+    pub(crate) fn may_hold(&self, terms: Option<&StoredCircleTerms>, domain: &DomainId) -> bool {
+        let (law, encoded) = (self.law(), terms.map(Message::encode_to_vec).unwrap_or_default());
+        let mut verdicts = self.control.verdicts.lock_day(law.day);
+        let verdict = verdicts.may_hold.entry((encoded, domain.clone()));
+        *verdict.or_insert_with(|| law.may_hold(&terms_from_proto(terms), domain))
+    }
+
+    /// Returns the strictest limits among the packs of a domain.
+    pub(crate) fn domain_limits(&self, domain: &DomainId) -> LimitValues {
+        let (law, circle) = (self.law(), LearningCircle::from_iter([domain.clone()]));
+        let mut verdicts = self.control.verdicts.lock_day(law.day);
+        verdicts.limits.entry(domain.clone()).or_insert_with(|| law.meet_limits(&circle)).to_owned()
+    }
+
     pub(crate) fn latest_run(&self, domain: &DomainId) -> Option<&LearningRun> {
         self.control.learning_of(domain).run.as_ref()
     }
@@ -117,9 +134,7 @@ impl CircleView {
         let of_all_domains =
             StoredCircleTerms { domains: model.domains.clone(), ..Default::default() };
         (model.terms.is_none() && !self.has_learned_in_circles(domain))
-            || self
-                .law()
-                .may_hold(&terms_from_proto(model.terms.as_ref().or(Some(&of_all_domains))), domain)
+            || self.may_hold(model.terms.as_ref().or(Some(&of_all_domains)), domain)
     }
 
     /// Returns whether the first run of circles is over for a domain. Until then it keeps a model of all domains. A
@@ -160,7 +175,7 @@ impl FederatedLearning {
         let terms = terms_from_proto(run.terms.as_ref());
         let domains = terms.circle.domains();
         if let Some(barred) =
-            domains.iter().chain([own]).find(|domain| !view.law().may_hold(&terms, domain))
+            domains.iter().chain([own]).find(|domain| !view.may_hold(run.terms.as_ref(), domain))
         {
             return refuse(format!(
                 "the packs no longer let this run's sums go to {barred}; start a new run"
@@ -192,8 +207,7 @@ impl FederatedLearning {
 
     /// Returns whether a file with these terms may go to another domain now.
     pub(crate) fn may_send_abroad(&self, terms: &StoredCircleTerms, to: &DomainId) -> bool {
-        self.require_lease().is_ok()
-            && self.circle_view().law().may_hold(&terms_from_proto(Some(terms)), to)
+        self.require_lease().is_ok() && self.circle_view().may_hold(Some(terms), to)
     }
 
     /// Returns whether this node claims runs and reviews models for its domain. Other domains have no vote in that.

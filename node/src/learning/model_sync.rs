@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use crate::control::{is_running, list_manifests};
 use crate::learning::FederatedLearning;
-use crate::learning::circles::terms_from_proto;
 use crate::models::ServedModel;
 use crate::models::cache::load_shared_model;
 
@@ -62,9 +61,9 @@ impl FederatedLearning {
     /// Returns the models that this node keeps, and the id of the run whose model it may get.
     fn list_used_models(&self) -> (Vec<ModelManifest>, Option<Vec<u8>>) {
         let (view, own) = (self.circle_view(), self.domain());
-        let run = view.latest_run(own).filter(|run| {
-            is_running(run) && view.law().may_hold(&terms_from_proto(run.terms.as_ref()), own)
-        });
+        let run = view
+            .latest_run(own)
+            .filter(|run| is_running(run) && view.may_hold(run.terms.as_ref(), own));
         let models = view.lawful_models(own);
         let used = list_manifests(&models).chain(run.and_then(|run| run.candidate.as_ref()));
         (used.cloned().collect(), run.map(|run| run.run.clone()))

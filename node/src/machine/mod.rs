@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use bailiwick_core::ids::NodeName;
 use bailiwick_net::SharedTrust;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
@@ -29,6 +30,8 @@ pub use problem::{NodeProblem, Severity};
 
 /// Names are looked up this often, to tell of wrong ones before a dial needs them.
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const VAULT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const ROUTER_MEMORY: Duration = Duration::from_secs(24 * 3600);
 /// Below this, the log is about to end the process. Snapshots stop at the same mark.
 const FREE_BYTES_MIN: u64 = 16 << 20;
 /// Below this, and below a twentieth of the disk, the node warns.
@@ -96,6 +99,7 @@ pub struct LocalMachine {
     pub(crate) is_warm: AtomicBool,
     /// The findings of checks that run in the background, by topic.
     findings: Mutex<BTreeMap<&'static str, Vec<String>>>,
+    router_calls: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl LocalMachine {
@@ -130,6 +134,7 @@ impl LocalMachine {
             started_at: Instant::now(),
             is_warm: false.into(),
             findings: Mutex::default(),
+            router_calls: Mutex::default(),
         }
     }
 
@@ -161,6 +166,31 @@ impl LocalMachine {
             found.extend(warnings.iter().map(|why| NodeProblem::warning(topic, why)));
         }
         found
+    }
+
+    /// Lets Vault open the epoch keys, again and again. Otherwise only the next start would find that it no longer does.
+    pub(crate) async fn check_vault(self: Arc<Self>) {
+        while self.config.key_folder().vault.is_some() {
+            tokio::time::sleep(VAULT_CHECK_INTERVAL).await;
+            let fault = self.config.key_folder().read_epochs().await.err();
+            self.report(
+                "vault",
+                fault.map(|why| format!("this node could not start again: {why}")),
+            );
+        }
+        std::future::pending().await
+    }
+
+    /// Notes that a router of this domain has called.
+    pub(crate) fn note_router(&self, name: &NodeName) {
+        self.router_calls.lock().insert(name.to_string(), Instant::now());
+    }
+
+    /// Returns the seconds since the last call of each router. One that is silent for a day is forgotten.
+    pub(crate) fn list_routers(&self) -> BTreeMap<String, u64> {
+        let mut calls = self.router_calls.lock();
+        calls.retain(|_, at| at.elapsed() < ROUTER_MEMORY);
+        calls.iter().map(|(name, at)| (name.clone(), at.elapsed().as_secs())).collect()
     }
 
     /// Looks up this node's names and those of its peers, again and again. Seeds count until the node knows its peers.

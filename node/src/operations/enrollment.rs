@@ -63,8 +63,8 @@ impl OperatorService {
             Change::Admit(NamedKey { name: new.name.to_string(), key: key.clone(), invitation });
         self.check_change(admission.clone())?;
         if view.nodes.contains_key(&new.node_id())
-            && self.cluster.is_reachable(&new.node_id())
             && !self.is_admitted(new, &key)
+            && self.cluster.stays_reachable(&new.node_id()).await
         {
             return Err(refused(format!(
                 "a node {} runs already: stop it, or invite under another name",

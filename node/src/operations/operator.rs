@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_ledger::LedgerRefusal;
+use bailiwick_ledger::{LedgerRefusal, OwnersFile};
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_proto::edge::operation::Action;
@@ -70,6 +70,13 @@ impl OperatorService {
                 self.cluster.machine.upgrade.finalize().map_err(to_failure)
             }
             Action::TakeOver(order) => self.take_over(&order).await,
+            Action::StateOwners(text) => match OwnersFile::parse(&text)?
+                .domains
+                .get(self.cluster.context.domain())
+            {
+                Some(own) => self.statements.state(Content::FirstStaff(own.to_statement())).await,
+                None => Ok(()),
+            },
         }
     }
 
@@ -211,5 +218,6 @@ fn describe_action(action: &Action) -> String {
         Action::TrustDomain(new) => format!("trust {:?}", new.domain),
         Action::FinalizeUpgrade(_) => "finalize the upgrade".into(),
         Action::TakeOver(order) => format!("take over {:?}", order.group),
+        Action::StateOwners(_) => "state the first policy keys".into(),
     }
 }

@@ -12,6 +12,7 @@ use tonic::Request;
 
 use super::ServiceContext;
 use crate::crypto::{DEFAULT_TENANT, UserDigest};
+use crate::users::StoredRequestFacts;
 
 /// A caller whose token, if there is one, was verified here.
 pub(super) struct VerifiedCaller {
@@ -28,6 +29,8 @@ pub(super) struct VerifiedCaller {
     pub(super) home_unreachable: bool,
     /// The time when the router received the request, by its clock; 0 if it does not say.
     pub(super) asked_at: UnixMillis,
+    /// That time, or this node's if it is earlier or the router states none.
+    stated_at: UnixMillis,
 }
 
 impl VerifiedCaller {
@@ -64,6 +67,31 @@ impl VerifiedCaller {
         self.verified.as_ref().map_or(anonymous, |verified| verified.app.service)
     }
 
+    /// Returns the facts that a decision reads, apart from the user's choices.
+    pub(super) fn facts(&self, anonymous: Service) -> StoredRequestFacts {
+        let mut facts = StoredRequestFacts {
+            home: self.home().clone(),
+            location: self.location.clone(),
+            service: self.service_or(anonymous),
+            age_band: self.age_band(),
+            age_assurance: self.age_assurance(),
+            gpc: self.gpc,
+            stated_at: self.stated_at,
+        };
+        // Another device may still have a token from before a correction.
+        if let Some(issued_by) = self.verified.as_ref().and_then(|token| token.issued_by)
+            && !facts.is_minor()
+        {
+            facts.stated_at = facts.stated_at.min(issued_by);
+        }
+        facts
+    }
+
+    /// Returns the facts as if the request were made at home.
+    pub(super) fn facts_at_home(&self, anonymous: Service) -> StoredRequestFacts {
+        StoredRequestFacts { location: self.home().clone(), ..self.facts(anonymous) }
+    }
+
     /// Returns the token.
     ///
     /// # Errors
@@ -75,8 +103,8 @@ impl VerifiedCaller {
 
     /// Says who gave the caller a scope, for the proof of a command. All domains read it, so it names no user.
     pub(super) fn describe_grant(&self, scope: TokenScope) -> Result<String, Failure> {
-        let VerifiedToken { issuer, app, .. } = self.require_scope(scope)?;
-        Ok(format!("{issuer} gave {scope} to the app {}", app.azp))
+        let VerifiedToken { signer, app, .. } = self.require_scope(scope)?;
+        Ok(format!("{signer} gave {scope} to the app {}", app.azp))
     }
 
     /// Returns the token if it allows `scope`.
@@ -104,8 +132,27 @@ impl ServiceContext {
         request: Request<T>,
     ) -> Result<(VerifiedCaller, T), Failure> {
         let caller = self.verify_caller(read_caller(request.metadata())?)?;
-        check_access(AccessRule::of_method(method), caller.verified.as_ref())?;
+        let rule = AccessRule::of_method(method);
+        check_access(rule, caller.verified.as_ref())?;
+        if matches!(rule, AccessRule::Scoped(scopes) if scopes.iter().all(|scope| scope.is_for_staff()))
+        {
+            self.require_own_staff(caller.require_token()?)?;
+        }
         Ok((caller, request.into_inner()))
+    }
+
+    /// Checks that a token's home is this domain's. It needs no lease, since staff must be able to mend the law.
+    fn require_own_staff(&self, token: &VerifiedToken) -> Result<(), Failure> {
+        let words = match self.policy.find_owner(&token.home) {
+            Some(owner) if owner == *self.domain() => return Ok(()),
+            Some(owner) => format!("the token's home is in domain {owner}"),
+            None if token.homes.is_none() && self.policy.is_only_domain(self.domain()) => {
+                return Ok(());
+            }
+            None => "the token's home is in no domain".to_owned(),
+        };
+        let words = format!("{words}; staff of {} need a home in it", self.domain());
+        Err(Failure::new(ErrorKind::Refused, words))
     }
 
     fn verify_caller(&self, caller: edge::Caller) -> Result<VerifiedCaller, Failure> {
@@ -120,6 +167,10 @@ impl ServiceContext {
             gpc: if caller.gpc { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
             home_unreachable: caller.home_unreachable,
             asked_at: UnixMillis(caller.asked_ms),
+            stated_at: match caller.asked_ms {
+                0 => self.now(),
+                asked_ms => self.now().min(UnixMillis(asked_ms)),
+            },
         })
     }
 
@@ -133,6 +184,7 @@ impl ServiceContext {
             gpc: GlobalPrivacyControl::Absent,
             home_unreachable: false,
             asked_at: UnixMillis(0),
+            stated_at: self.now(),
         })
     }
 }

@@ -21,6 +21,7 @@ use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
+use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
 use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess};
 use crate::catalog::ItemCatalog;
@@ -156,11 +157,7 @@ impl RecommendService {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<(Option<Pinned<UserRecord>>, ProfileSource), Failure> {
-        let Some((issuer, subject)) = caller.user_identity() else {
-            return Ok((None, ProfileSource::Nowhere));
-        };
-        let key = self.users.shards.user_key(issuer, subject);
-        let shard = self.users.shards.shard_of(&key)?;
+        let LocalUser { key, shard } = self.users.locate_user(caller)?;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
         shard.group.ensure_fresh(age_max, within).await?;

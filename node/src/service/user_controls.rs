@@ -19,7 +19,9 @@ use super::{
     UserAccess,
 };
 use crate::control::ControlState;
-use crate::users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
+use crate::users::{
+    AnswerMeaning, CommandTime, ConsentPatch, ConsentState, DeclaredInterests, UserAnswer,
+};
 
 /// Serves the user's own controls.
 pub struct UserService {
@@ -63,7 +65,7 @@ impl Person for UserService {
 
     async fn export(&self, request: Request<v1::ExportRequest>) -> RpcResult<v1::ExportResponse> {
         let (caller, request) = self.context.accept(request)?;
-        let user = self.users.require_local_user(&caller)?;
+        let user = self.users.require_stored_user(&caller).await?;
         Ok(Response::new(self.export_user_data(&caller, &user, &request).await?))
     }
 
@@ -101,7 +103,7 @@ impl UserService {
         caller: &VerifiedCaller,
         request: v1::GetConsentRequest,
     ) -> Result<v1::Consent, Failure> {
-        let user = self.users.require_local_user(caller)?;
+        let user = self.users.require_stored_user(caller).await?;
         self.revisions.wait_for(request.revision.as_deref()).await?;
         self.users.ensure_fresh(&user).await?;
         let record = user.shard.read_user(&user.key)?;
@@ -116,12 +118,21 @@ impl UserService {
     ) -> Result<v1::Consent, Failure> {
         let change = validate::validate_consent(request)?;
         require_guardian(caller, change.consent)?;
-        let user = self.users.require_local_user(caller)?;
+        let meanings = [
+            change.consent.map(UserAnswer::meaning),
+            change.sensitive.map(UserAnswer::meaning),
+            change.toggle.map(UserAnswer::meaning),
+        ];
+        let user = match meanings.contains(&Some(AnswerMeaning::Permits)) {
+            true => self.users.require_local_user(caller)?,
+            false => self.users.require_stored_user(caller).await?,
+        };
         let patch = ConsentPatch {
             consent: change.consent,
             sensitive: change.sensitive,
             toggle: change.toggle,
             asked_at: caller.asked_at,
+            merged: None,
         };
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
@@ -133,6 +144,7 @@ impl UserService {
             .group
             .wait_applied(committed.log_index, self.context.time_limits.read_timeout)
             .await?;
+        self.users.note_token_of_change(caller, &user).await;
         Ok(self.consent_to_proto(caller, &user, &consent, Some(committed.log_index)))
     }
 
@@ -189,6 +201,7 @@ impl UserService {
         let when = || CommandTime { asked_at: caller.asked_at, proposed_at: self.context.now() };
         let build = || builder.put_interests(reader, &user.key, &interests, when());
         let (committed, _) = self.users.propose_with_retry(user.shard, build).await?;
+        self.users.note_token_of_change(caller, &user).await;
         let revision = self.revisions.mint(user.shard.group.id(), committed.log_index);
         Ok(interests_to_proto(interests, revision))
     }
@@ -213,7 +226,9 @@ impl UserService {
         let caller = self.context.caller_from_token(token)?;
         caller.require_scope(TokenScope::Events)?;
         let user = self.users.require_local_user(&caller)?;
-        self.record_slice(&user, domain).await
+        self.record_slice(&user, domain).await?;
+        self.users.note_token_of_change(&caller, &user).await;
+        Ok(())
     }
 
     /// Records that an erasure of the user must reach `domain`.

@@ -161,6 +161,7 @@ impl NodeComponents {
             client: Arc::clone(&self.control_client),
             clock: self.new_clock_monitor(),
             first_seen: Default::default(),
+            staff_turn: Default::default(),
         };
         LawService::new(Arc::new(rollout), config.data_dir.join(DECISIONS_DIR), offload)
     }

@@ -242,9 +242,9 @@ impl NodeRegistrar {
             return;
         };
         if self.plan.policies_dir.is_none() {
-            return tracing::warn!("the keys of {OWNERS_FILE} wait for a node with a policies_dir");
+            return tracing::warn!("the keys of {OWNERS_FILE} wait for `bailiwick cluster trust`");
         }
-        let without_claims = FirstStaff { places: Vec::new(), ..first.clone() };
+        let without_claims = FirstStaff { places: Vec::new(), hosts: Vec::new(), ..first.clone() };
         for first in [first, without_claims] {
             match self.state_if_new(Content::FirstStaff(first)).await {
                 Ok(()) => return,

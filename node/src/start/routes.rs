@@ -7,6 +7,8 @@ use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::trace::continue_trace;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
@@ -111,9 +113,24 @@ impl NodeServices {
             }
         });
         // Around the routes, since it changes the path by which they are found.
-        let translated = tower::Layer::layer(&prepare_call, routes.routes().into_axum_router());
+        let own = self.cluster.context.domain().clone();
+        let check = from_fn(move |request, next| check_router(own.clone(), request, next));
+        let routes = routes.routes().into_axum_router().layer(check);
+        let translated = tower::Layer::layer(&prepare_call, routes);
         Routes::from(axum::Router::new().fallback_service(translated))
     }
+}
+
+/// Refuses a user's own controls to a router of another domain. It sees the tokens of travelers.
+async fn check_router(own: DomainId, request: Request, next: Next) -> Response {
+    let caller = request.extensions().get::<PeerInfo>();
+    if caller.is_some_and(|caller| caller.identity.domain != own)
+        && request.uri().path().starts_with("/bailiwick.v1.Person/")
+    {
+        let words = "only a router of this domain may pass this call on";
+        return Status::from(Failure::new(ErrorKind::Refused, words)).into_http();
+    }
+    next.run(request).await
 }
 
 /// Returns the last part of a gRPC path.

@@ -130,6 +130,7 @@ impl NodeCore {
         tasks.spawn_cancellable("certificates", certificates.maintain());
         tasks.spawn_cancellable("issuer", Arc::clone(&services.operator).maintain_issuer());
         tasks.spawn_cancellable("key files", follow_key_files(machine()));
+        tasks.spawn_cancellable("vault", machine().check_vault());
         tasks.spawn_cancellable("names", machine().check_names(Arc::clone(&parts.control)));
     }
 }

@@ -8,6 +8,7 @@
 //! items, because they count users and name none.
 
 pub(crate) mod commands;
+mod last_word;
 mod machine;
 mod popular;
 pub mod read;
@@ -21,6 +22,7 @@ pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
 pub use commands::builder::{
     CommandBuildError, CommandBuilder, CommandTime, UserErasure, check_command,
 };
+pub use last_word::{AnswerMeaning, BEFORE_ANY_CHOICE, KnownUser, UserAnswer, UserClaim};
 pub use machine::UsersMachine;
 pub use popular::{ItemPopularity, release_popular_items};
 pub use read::{

@@ -9,7 +9,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
     self, BlocksRow, ConsentRow, ErasedLearning, ErasureRow, FactsRow, InterestsRow, ProfileRow,
-    SaltRow, SlicesRow, WrappedKey,
+    SaltRow, SlicesRow, TombstoneRow, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -18,6 +18,7 @@ use bytes::Bytes;
 
 pub use self::counts::{GroupCount, GroupCounts, read_counts};
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
+use super::KnownUser;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
@@ -110,6 +111,8 @@ pub struct BlockedItem {
 pub struct UserRecord {
     /// Consent and switches.
     pub consent: ConsentState,
+    /// The facts that the app last sent.
+    pub facts: Option<StoredRequestFacts>,
     /// Declared interests.
     pub interests: DeclaredInterests,
     /// The profile used for recommendations.
@@ -168,17 +171,53 @@ pub fn read_training_profile(
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
 }
 
-/// Reads the facts that the app last sent about the user. Returns `None` if there are none.
+/// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn read_request_facts(
+pub fn read_known_user(
     reader: &StateReader,
     cipher: &RowCipher,
     user: &UserKey,
-) -> Result<Option<Pinned<StoredRequestFacts>>, UserReadError> {
-    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
-    Ok(rows.read_facts()?.map(|facts| Pinned::new(cipher.home().clone(), facts)))
+) -> Result<Pinned<KnownUser>, UserReadError> {
+    let mut known = KnownUser::default();
+    if let Some(TombstoneRow { wished_ms, asked_ms, .. }) = read_tombstone(reader, user)? {
+        known.erased_at = Some(UnixMillis(wished_ms.unwrap_or(asked_ms))).filter(|at| at.0 > 0);
+        known.was_erased_by_move = wished_ms.is_some_and(|ms| ms != asked_ms);
+    }
+    if let Some(rows) = UserRows::open(reader, cipher, user)? {
+        known.has_rows = true;
+        (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
+    }
+    Ok(Pinned::new(cipher.home().clone(), known))
+}
+
+/// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
+/// since a move may have left it.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_erased_at(
+    reader: &StateReader,
+    user: &UserKey,
+) -> Result<Option<UnixMillis>, UserReadError> {
+    let wished_ms = read_tombstone(reader, user)?.and_then(|row| row.wished_ms);
+    Ok(wished_ms.filter(|ms| *ms > 0).map(UnixMillis))
+}
+
+fn read_tombstone(
+    reader: &StateReader,
+    user: &UserKey,
+) -> Result<Option<TombstoneRow>, UserReadError> {
+    Ok(reader.get(&tombstone_key(user))?.map(|row| decode_row(&row)).transpose()?)
+}
+
+/// Returns whether the group has rows of the user, or a tombstone.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn has_traces(reader: &StateReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(read_wrapped_key(reader, user)?.is_some() || reader.get(&tombstone_key(user))?.is_some())
 }
 
 /// Reads a user's rows. Returns `None` if the group has no user under that key.
@@ -192,6 +231,7 @@ pub fn read_user(
 ) -> Result<Option<Pinned<UserRecord>>, UserReadError> {
     let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
     let found = UserRecord {
+        facts: rows.read_facts()?,
         consent: rows.read_consent()?,
         interests: rows
             .read_row::<InterestsRow>(UsersRowKind::Interests)?
@@ -205,19 +245,6 @@ pub fn read_user(
         blocked_items: rows.read_blocked_items()?,
     };
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
-}
-
-/// Reads only the user's consent and switches. An unknown user has the default.
-///
-/// # Errors
-/// [`UserReadError`]. A failed read is not taken for missing data.
-pub fn read_consent(
-    reader: &StateReader,
-    cipher: &RowCipher,
-    user: &UserKey,
-) -> Result<ConsentState, UserReadError> {
-    UserRows::open(reader, cipher, user)?
-        .map_or_else(|| Ok(ConsentState::default()), |r| r.read_consent())
 }
 
 /// Reads all stored events of the user, oldest first.
@@ -248,9 +275,7 @@ pub(super) fn read_erasure_record(
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<ErasureRecord, UserReadError> {
-    let row = reader.get(&tombstone_key(user))?;
-    let row = row.map(|row| decode_row(&row)).transpose()?;
-    Ok(ErasureRecord::from_row(cipher, user, row, now)?)
+    Ok(ErasureRecord::from_row(cipher, user, read_tombstone(reader, user)?, now)?)
 }
 
 /// The progress of an erasure. It names no user.

@@ -10,6 +10,7 @@
 )]
 
 mod cluster;
+mod last_word;
 mod learning;
 mod shipping;
 mod world;

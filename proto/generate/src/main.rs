@@ -45,7 +45,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             builder = builder.type_attribute(&path, "#[schemars(deny_unknown_fields)]");
         }
         if message.name() == "Item" {
-            builder = builder.type_attribute(&path, r#"#[serde(remote = "Self", rename = "Item")]"#);
+            builder =
+                builder.type_attribute(&path, r#"#[serde(remote = "Self", rename = "Item")]"#);
         }
         for field in &message.field {
             // A map is a list of entries, which are declared inside its message.

@@ -67,6 +67,12 @@ pub struct Topology {
     /// The node that renews the certificates of the answering node's domain.
     #[prost(message, optional, tag = "11")]
     pub issuer: ::core::option::Option<Issuer>,
+    /// The domains that host packs, by pack. They come only with `packs`.
+    #[prost(btree_map = "string, string", tag = "12")]
+    pub hosts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Certificates of one domain that no longer count.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -534,7 +540,7 @@ pub struct KnownNode {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Operation {
-    #[prost(oneof = "operation::Action", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "operation::Action", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub action: ::core::option::Option<operation::Action>,
 }
 /// Nested message and enum types in `Operation`.
@@ -563,6 +569,9 @@ pub mod operation {
         FinalizeUpgrade(bool),
         #[prost(message, tag = "10")]
         TakeOver(super::TakeOver),
+        /// The text of `owners.toml`. Its part for the node's domain goes into the ledger, unless that has policy keys.
+        #[prost(string, tag = "11")]
+        StateOwners(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -76,6 +76,36 @@ pub struct ReplayRequest {
     #[prost(uint32, tag = "2")]
     pub days: u32,
 }
+/// The numbers of the fields are those of `bailiwick.v1.DraftEffect`, with which earlier releases answer.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplayAnswer {
+    #[prost(uint64, tag = "5")]
+    pub decisions: u64,
+    #[prost(message, repeated, tag = "6")]
+    pub groups: ::prost::alloc::vec::Vec<ReplayedGroup>,
+    #[prost(string, repeated, tag = "7")]
+    pub incomplete_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The changed decisions of one pack and one pair of variants.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplayedGroup {
+    #[prost(string, tag = "1")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub before: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub after: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub count: u64,
+    /// The first bytes of up to `users_min` users' keys.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub users: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(uint32, tag = "6")]
+    pub users_min: u32,
+    /// True for requests without a token. Anybody can send those, so they must not lift users over the floor.
+    #[prost(bool, tag = "7")]
+    pub is_anonymous: bool,
+}
 /// Sends a command to a group's leader.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Propose {
@@ -188,6 +218,9 @@ pub struct HandoverRequest {
     /// For the history: the `next` of the last page.
     #[prost(bytes = "vec", tag = "3")]
     pub after: ::prost::alloc::vec::Vec<u8>,
+    /// For a handover: true once the new home has the user's choices. The rows that stay then teach nothing.
+    #[prost(bool, tag = "4")]
+    pub has_moved: bool,
 }
 /// The instructions that a user gave a former home. All fields are empty if the domain was no home of the user.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -214,6 +247,12 @@ pub struct Handover {
     /// True if the history may go to the new home.
     #[prost(bool, tag = "9")]
     pub is_in_reach: bool,
+    /// The times at which the user answered `consent`, `sensitive` and `toggle`. Without them, `asked_ms` counts.
+    #[prost(int64, repeated, tag = "10")]
+    pub answered_ms: ::prost::alloc::vec::Vec<i64>,
+    /// The time at which the user last asked for an erasure here, or 0. It comes also without a fingerprint.
+    #[prost(int64, tag = "11")]
+    pub erased_ms: i64,
 }
 /// A block of an item, or its end.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -227,6 +266,9 @@ pub struct Instruction {
     /// Absent: now.
     #[prost(int64, optional, tag = "4")]
     pub at_ms: ::core::option::Option<i64>,
+    /// In a handover: the time since which the item is blocked.
+    #[prost(int64, tag = "5")]
+    pub blocked_ms: i64,
 }
 /// Brings the instructions that a visitor gave abroad to the visitor's home.
 #[derive(Clone, PartialEq, ::prost::Message)]

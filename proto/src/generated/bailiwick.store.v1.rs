@@ -169,6 +169,9 @@ pub struct FirstStaff {
     pub places: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint32, tag = "3")]
     pub wait_seconds: u32,
+    /// From log version 9 on: the packs that the domain hosts.
+    #[prost(string, repeated, tag = "4")]
+    pub hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FirstKey {
@@ -985,6 +988,12 @@ pub struct ErasePerson {
     /// True if the law and the user's choices allowed training on the user's data until then.
     #[prost(bool, tag = "6")]
     pub learnable: bool,
+    /// From log version 9 on: true if the user has moved away, and did not ask to be forgotten.
+    #[prost(bool, tag = "7")]
+    pub is_move: bool,
+    /// From log version 9 on: `receipt` of the user's last erasure. The domains that it still waits for are asked again.
+    #[prost(bytes = "vec", optional, tag = "8")]
+    pub earlier_receipt: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Records that another domain has erased its visitor slice of a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1028,6 +1037,12 @@ pub struct ConsentChange {
     /// The time of the user's request, by the router's clock.
     #[prost(int64, tag = "4")]
     pub asked_ms: i64,
+    /// From log version 9 on: the times of the three answers, if they were given elsewhere. Else `asked_ms` counts.
+    #[prost(int64, repeated, tag = "5")]
+    pub answered_ms: ::prost::alloc::vec::Vec<i64>,
+    /// From log version 9 on: the new `left_ms` of the row.
+    #[prost(int64, optional, tag = "6")]
+    pub left_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinkedEvents {
@@ -1141,6 +1156,12 @@ pub struct ConsentRow {
     /// The time when the user asked for the present state. A request from before that time comes too late.
     #[prost(int64, tag = "7")]
     pub asked_ms: i64,
+    /// From log version 9 on: the times at which the user answered `consent`, `sensitive` and `toggle`.
+    #[prost(int64, repeated, tag = "8")]
+    pub answered_ms: ::prost::alloc::vec::Vec<i64>,
+    /// From log version 9 on: the time at which the user moved away and left these rows behind. 0 means not.
+    #[prost(int64, tag = "9")]
+    pub left_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InterestsRow {
@@ -1263,6 +1284,9 @@ pub struct TombstoneRow {
     /// The key of the marks that distinguish erased event ids from new ones. It exists as long as the marks.
     #[prost(message, optional, tag = "5")]
     pub marks: ::core::option::Option<WrappedKey>,
+    /// From log version 9 on: the time of the last erasure that the user asked for, or 0. After a move it is not `asked_ms`.
+    #[prost(int64, optional, tag = "6")]
+    pub wished_ms: ::core::option::Option<i64>,
 }
 /// The state of an erasure. It names no user.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1464,6 +1488,9 @@ pub struct DecisionFacts {
     /// Absent: declared. From log version 4 on.
     #[prost(string, optional, tag = "6")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
+    /// From log version 9 on: the time of the request whose token stated them. 0 means an import, or unknown.
+    #[prost(int64, tag = "7")]
+    pub stated_ms: i64,
 }
 /// The decision for one request. It contains no item and no query. It names the user only in the home domain.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -660,6 +660,10 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub not_undone: u32,
+    /// The rows with a refusal whose user has consented in an app. They are not linked, and that consent stays.
+    #[prost(uint32, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub conflicts: u32,
 }
 /// The rows that were left out for one reason.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1526,7 +1530,7 @@ pub struct DomainStatus {
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -1576,6 +1580,13 @@ pub struct NodeStatus {
     #[prost(bool, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub holds_upgrade: bool,
+    /// The routers of its domain that have called it, each with the seconds since.
+    #[prost(btree_map = "string, uint64", tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub routers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -6841,7 +6852,7 @@ pub struct PolicyDraft {
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::prost::alloc::string::String,
-    /// pack, withdraw, lift or claim.
+    /// pack, withdraw, lift, claim or host.
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
@@ -6873,7 +6884,7 @@ pub struct PolicyDraft {
     #[prost(string, optional, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub citation: ::core::option::Option<::prost::alloc::string::String>,
-    /// The pack that is changed or withdrawn, or the place that is claimed.
+    /// The pack that is changed or withdrawn, or the place that is claimed or hosted.
     #[prost(string, optional, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pack: ::core::option::Option<::prost::alloc::string::String>,
@@ -6979,6 +6990,7 @@ pub struct DraftEffect {
     #[prost(uint64, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub decisions: u64,
+    /// The groups that have at least `k_min` users. Smaller ones are left out.
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub changed_decisions: ::prost::alloc::vec::Vec<ChangedDecisions>,

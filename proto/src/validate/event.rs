@@ -13,6 +13,9 @@ use super::{
 use crate::failure::Failure;
 use crate::v1;
 
+/// The start of 1990. An earlier time comes from a clock or a field that was never set, and counts as none.
+const EVENT_TIME_MIN: UnixMillis = UnixMillis(631_152_000_000);
+
 /// The lower end of the rating scale, which goes from half a star to five stars.
 pub const RATING_MIN: f64 = 0.5;
 /// The upper end of the scale.
@@ -147,7 +150,7 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
         item,
         kind,
         value: validate_value(&field("value"), kind, found.value)?,
-        at: parse_time(&field("at"), found.at.as_deref())?,
+        at: parse_time(&field("at"), found.at.as_deref())?.filter(|at| *at >= EVENT_TIME_MIN),
         log_id: validate_optional(found.log_id, |text| {
             validate_text(&field("log_id"), text, limits::LOG_ID_BYTES_MAX)
         })?,

@@ -34,8 +34,11 @@ impl LogVersion {
     /// Adds typed attributes, descriptions, SKUs, partial changes of items, named rows, the event kind `undo`, and all
     /// kinds of an item's events in a profile.
     pub const EIGHTH: Self = Self(8);
+    /// Adds the times of a user's answers and facts, rows that a move left behind, the cause and the predecessor of an
+    /// erasure, and hosted places.
+    pub const NINTH: Self = Self(9);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::EIGHTH;
+    pub const NEWEST: Self = Self::NINTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

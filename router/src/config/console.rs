@@ -29,7 +29,7 @@ pub struct RawConsole {
     /// The application's id at the provider.
     #[schemars(extend("default" = "bailiwick-console"))]
     client_id: Option<String>,
-    /// A file of mode 0600 with the application's secret. Without it, the console is a public client.
+    /// A file of mode 0600 or 0640 with the application's secret. Without it, the console is a public client.
     #[schemars(example = &"/etc/bailiwick/console.secret")]
     client_secret_file: Option<PathBuf>,
     /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`.
@@ -123,7 +123,7 @@ impl TryFrom<&RawConsole> for ConsoleConfig {
 
 impl RawConsole {
     fn build_login(&self, issuer: &str, origin: &str) -> Result<Arc<LoginClient>, ConfigFault> {
-        let secret = self.client_secret_file.as_deref().map(secret::read).transpose();
+        let secret = self.client_secret_file.as_deref().map(secret::read_provided).transpose();
         let secret = secret.map_err(|error| make_fault("client_secret_file", error))?;
         let client = LoginClient::new(LoginSettings {
             issuer: issuer.to_owned(),

@@ -105,6 +105,8 @@ pub struct RawLimits {
     pub idle_timeout_ms: u64,
     /// The time for a client to take each 256 KiB of an answer.
     pub write_timeout_ms: u64,
+    /// The time for which a stopping router reports "not ready" and still serves, until balancers have noticed.
+    pub stop_delay_ms: u64,
 }
 
 impl Default for RawLimits {
@@ -118,6 +120,7 @@ impl Default for RawLimits {
             body_timeout_ms: 10_000,
             idle_timeout_ms: 75_000,
             write_timeout_ms: 30_000,
+            stop_delay_ms: 0,
         }
     }
 }

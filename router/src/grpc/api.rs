@@ -209,7 +209,9 @@ impl Person for GrpcApi {
     }
 
     async fn export(&self, request: Request<v1::ExportRequest>) -> GrpcResult<v1::ExportResponse> {
-        self.forward(request).await
+        Ok(Response::new(
+            self.0.export(&*get_admitted_request(&request)?, request.get_ref()).await?,
+        ))
     }
 
     async fn export_local(
@@ -224,7 +226,7 @@ impl Person for GrpcApi {
     }
 
     async fn erase(&self, request: Request<v1::EraseRequest>) -> GrpcResult<v1::ErasureReceipt> {
-        self.forward(request).await
+        Ok(Response::new(self.0.erase(&*get_admitted_request(&request)?).await?))
     }
 
     async fn get_erasure(

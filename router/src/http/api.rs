@@ -186,7 +186,8 @@ impl QueryParameters {
         let found =
             found.map_err(|_| Failure::new(ErrorKind::Invalid, "the query can't be read"))?.0;
         let mut known = operation.query_parameters().to_vec();
-        for (name, _) in &found {
+        // jQuery adds `_` against caches.
+        for (name, _) in found.iter().filter(|(name, _)| name != "_") {
             let Some(at) = known.iter().position(|one| one == name) else {
                 let short: String = name.chars().take(40).collect();
                 let words = format!(

@@ -56,9 +56,7 @@ impl RouterState {
             }
             Operation::PutInterests => forward!(body PutInterestsRequest => Interests),
             Operation::Export | Operation::ExportLocal => self.stream_export(admitted, input).await,
-            Operation::Erase => {
-                build_erasure_response(&self.forward(admitted, &v1::EraseRequest {}).await?)
-            }
+            Operation::Erase => build_erasure_response(&self.erase(admitted).await?),
             Operation::GetErasure => {
                 forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
             }

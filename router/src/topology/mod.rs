@@ -124,6 +124,11 @@ impl ClusterView {
         self.policy_cache.get_or_insert_with(key, || self.packs.resolve_law(home, location, on))
     }
 
+    /// Returns whether the cluster has a domain.
+    pub(crate) fn has_domain(&self, domain: &DomainId) -> bool {
+        self.edge_urls.contains_key(domain) || self.nodes.iter().any(|node| node.domain() == domain)
+    }
+
     /// The domains with at least one node that is up.
     pub(crate) fn reachable_domains(&self) -> BTreeSet<DomainId> {
         let living = self.nodes.iter().filter(|node| node.health.is_up());
@@ -228,6 +233,8 @@ impl ClusterViewCell {
         }
         if old.known_version(domain) != Some(topology.version) {
             let (loaded_packs, packs) = read_packs(topology.packs);
+            let parse = |(pack, host): (&String, &String)| pack.parse().ok().zip(host.parse().ok());
+            let packs = packs.with_hosts(topology.hosts.iter().filter_map(parse).collect());
             view.policy_cache = Arc::default();
             if let Some(own) = old.own_packs.as_ref().filter(|_| !is_authority) {
                 view.packs = PackSet::for_rollout(own, &packs);

@@ -1,4 +1,4 @@
-//! Splits a body into lines of a bounded length.
+//! Splits a body into lines of a bounded length. In a body that is one JSON array, each element counts as a line.
 
 use std::collections::VecDeque;
 
@@ -20,12 +20,61 @@ pub(crate) struct LineSplitter {
     partial_line: Vec<u8>,
     length: usize,
     ready: VecDeque<UploadLine>,
+    form: BodyForm,
+}
+
+#[derive(Default)]
+enum BodyForm {
+    /// Only white space has come so far.
+    #[default]
+    Unknown,
+    Lines,
+    Array(ArrayPosition),
+}
+
+/// The place inside a JSON array. Only its own commas and its end part elements; the parser checks the rest.
+#[derive(Default)]
+struct ArrayPosition {
+    /// The brackets that are open inside the element.
+    depth: usize,
+    is_in_text: bool,
+    is_escaped: bool,
+}
+
+impl ArrayPosition {
+    fn is_separator(&mut self, byte: u8) -> bool {
+        match byte {
+            _ if self.is_escaped => self.is_escaped = false,
+            b'\\' if self.is_in_text => self.is_escaped = true,
+            b'"' => self.is_in_text = !self.is_in_text,
+            _ if self.is_in_text => {}
+            b',' | b']' if self.depth == 0 => return true,
+            b'[' | b'{' => self.depth += 1,
+            b']' | b'}' => self.depth = self.depth.saturating_sub(1),
+            _ => {}
+        }
+        false
+    }
 }
 
 impl LineSplitter {
     /// Adds a chunk. The lines that end in it are then ready.
     pub(crate) fn push(&mut self, chunk: &Bytes) {
-        let mut parts = chunk.split(|byte| *byte == b'\n');
+        let mut chunk = &chunk[..];
+        if let BodyForm::Unknown = self.form {
+            match chunk.strip_prefix("\u{feff}".as_bytes()).unwrap_or(chunk).trim_ascii_start() {
+                [] => {}
+                [b'[', rest @ ..] => {
+                    (self.form, chunk) = (BodyForm::Array(Default::default()), rest)
+                }
+                _ => self.form = BodyForm::Lines,
+            }
+        }
+        let mut form = std::mem::take(&mut self.form);
+        let mut parts = chunk.split(|byte| match &mut form {
+            BodyForm::Array(position) => position.is_separator(*byte),
+            _ => *byte == b'\n',
+        });
         if let Some(first) = parts.next() {
             self.extend_line(first);
         }
@@ -33,6 +82,7 @@ impl LineSplitter {
             self.end_line();
             self.extend_line(part);
         }
+        self.form = form;
     }
 
     fn extend_line(&mut self, part: &[u8]) {
@@ -70,6 +120,23 @@ impl LineSplitter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_elements_of_an_array_are_lines_wherever_a_chunk_ends() {
+        let elements = [r#"{"a":["x,]\"\\",1]}"#, "\n {}"];
+        let body = format!(" [{}]", elements.join(","));
+        for cut in 0..body.len() {
+            let mut lines = LineSplitter::default();
+            lines.push(&Bytes::copy_from_slice(&body.as_bytes()[..cut]));
+            lines.push(&Bytes::copy_from_slice(&body.as_bytes()[cut..]));
+            let found =
+                Vec::from_iter(std::iter::from_fn(|| lines.next()).map(|line| match line {
+                    UploadLine::Whole(line) => String::from_utf8(line).unwrap().trim().to_owned(),
+                    UploadLine::TooLong(_) => String::new(),
+                }));
+            assert_eq!(found, elements.map(str::trim));
+        }
+    }
 
     fn check(chunks: &[&str], expected: &[&str]) {
         let mut lines = LineSplitter::default();

@@ -27,6 +27,9 @@ pub(crate) struct BatchedUpload<'a, R> {
     line_numbers: Vec<u32>,
     batch: Vec<Bytes>,
     batch_bytes: usize,
+    /// The group of the last row, and the place of its first row in the batch.
+    last_group: Option<String>,
+    group_start: usize,
     version_needed: CallVersion,
     report: R,
 }
@@ -39,6 +42,8 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
             line_numbers: Vec::new(),
             batch: Vec::new(),
             batch_bytes: 0,
+            last_group: None,
+            group_start: 0,
             version_needed: CallVersion::FIRST,
             report: R::default(),
         }
@@ -70,23 +75,30 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
 
     /// Adds the row of line `number`. The node checks it, once, while it converts it.
     pub(crate) async fn add_row(&mut self, number: u32, row: R::Row) -> Result<(), Failure> {
+        let group = R::group_of(&row);
+        if group.is_none() || group != self.last_group.as_deref() {
+            (self.last_group, self.group_start) = (group.map(str::to_owned), self.batch.len());
+        }
+        if self.batch.len() >= R::BATCH_ROWS_MAX || self.batch_bytes >= BATCH_BYTES_MAX {
+            // The last group waits for the next batch, unless it fills this one.
+            self.flush(if self.group_start > 0 { self.group_start } else { self.batch.len() })
+                .await?;
+        }
         self.version_needed = self.version_needed.max(R::version_needed(&row));
         let message = row.encode_to_vec();
         self.batch_bytes += message.len();
         self.line_numbers.push(number);
         self.batch.push(message.into());
-        if self.batch.len() >= R::BATCH_ROWS_MAX || self.batch_bytes >= BATCH_BYTES_MAX {
-            self.flush().await?;
-        }
         Ok(())
     }
 
-    /// Sends a batch, with a timeout of its own. After a failure, the client may resume or send everything again.
-    async fn flush(&mut self) -> Result<(), Failure> {
-        let (lines, batch) =
-            (std::mem::take(&mut self.line_numbers), std::mem::take(&mut self.batch));
+    /// Sends the first `count` rows, with a timeout of their own. After a failure, the client may resume or send
+    /// everything again.
+    async fn flush(&mut self, count: usize) -> Result<(), Failure> {
+        let lines = Vec::from_iter(self.line_numbers.drain(..count));
+        let batch = Vec::from_iter(self.batch.drain(..count));
         let Some(&first) = lines.first() else { return Ok(()) };
-        self.batch_bytes = 0;
+        (self.batch_bytes, self.group_start) = (self.batch.iter().map(Bytes::len).sum(), 0);
         let answer = self.state.call_nodes(self.request, batch, self.version_needed).await;
         let answer = answer.map_err(|failure| {
             let progress = self.report.describe_progress();
@@ -103,7 +115,7 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
 
     /// Sends the last batch and returns the summary.
     pub(crate) async fn finish(mut self) -> Result<R::Answer, Failure> {
-        self.flush().await?;
+        self.flush(self.batch.len()).await?;
         Ok(self.report.into_answer())
     }
 }

@@ -25,6 +25,11 @@ pub(crate) trait UploadReport: Default {
         CallVersion::FIRST
     }
 
+    /// Returns the name that a row shares with its neighbors if they should be in one batch.
+    fn group_of(_row: &Self::Row) -> Option<&str> {
+        None
+    }
+
     fn add_error(&mut self, line: u32, error: String);
     /// Adds a node's answer. `find_line` returns the line of a row of its batch.
     fn add_answer(&mut self, answer: Self::Answer, find_line: impl Fn(u32) -> u32);
@@ -121,6 +126,11 @@ impl UploadReport for v1::ImportEventsResponse {
     type Row = v1::ImportedEvent;
     type Answer = Self;
     const BATCH_ROWS_MAX: usize = limits::EVENTS_MAX;
+
+    /// A refusal or an age in one of a user's rows holds for all of them.
+    fn group_of(row: &Self::Row) -> Option<&str> {
+        Some(&row.person)
+    }
 
     fn add_error(&mut self, line: u32, error: String) {
         self.leave_out(&error, 1, [line]);

@@ -28,6 +28,8 @@ const NODES_PER_TARGET: usize = 2;
 
 /// The time that a healthy node needs at most to answer a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for a node of another domain, which may stand on the other side of the earth.
+const FOREIGN_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One node to call, and its rank in the route.
 struct UpstreamAttempt {
@@ -127,7 +129,7 @@ impl RouterState {
                 }
             }
             // Otherwise a client with a timeout of 1 ms could mark all nodes down.
-            CallOutcome::TimedOut if after < PROBE_TIMEOUT => {}
+            CallOutcome::TimedOut if after < self.silence_allowed(node) => {}
             CallOutcome::TimedOut | CallOutcome::Lost => {
                 if node.health.record_failure() {
                     tracing::warn!(node = %site.name, domain = %site.domain, "a node is down");
@@ -136,9 +138,20 @@ impl RouterState {
         }
     }
 
+    /// Returns the time after which a call without an answer counts against a node. A far one gets its way too.
+    fn silence_allowed(&self, node: &UpstreamNode) -> Duration {
+        let way = Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default();
+        match *node.domain() == self.local_domain {
+            true => PROBE_TIMEOUT,
+            false => PROBE_TIMEOUT.saturating_add(way).min(FOREIGN_PROBE_TIMEOUT),
+        }
+    }
+
     /// Checks that a node answers, and brings back one that was down.
     pub(crate) async fn probe_node(&self, node: &UpstreamNode) {
-        let (started_at, timeout) = (Instant::now(), PROBE_TIMEOUT);
+        let is_domestic = *node.domain() == self.local_domain;
+        let timeout = if is_domestic { PROBE_TIMEOUT } else { FOREIGN_PROBE_TIMEOUT };
+        let started_at = Instant::now();
         let outcome = match tokio::time::timeout(timeout, node.client.probe(timeout)).await {
             Ok(Ok(())) => CallOutcome::Answered,
             Ok(Err(status)) => classify_status::<()>(status, CallEffect::Read).0,
@@ -274,7 +287,7 @@ fn classify_failure<T>(failure: Failure, effect: CallEffect) -> AttemptResult<T>
     }
 }
 
-fn unknown_method() -> Failure {
+pub(crate) fn unknown_method() -> Failure {
     let words = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
     Failure::new(ErrorKind::Unavailable, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
 }

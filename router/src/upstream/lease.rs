@@ -28,8 +28,11 @@ pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSuper
     state.tokens.follow_providers(tasks);
     let leasing = Arc::clone(state);
     tasks.spawn_cancellable("lease", async move { run_lease_renewal(&leasing).await });
-    let probing = Arc::clone(state);
-    tasks.spawn_cancellable("probes", async move { run_probes(&probing).await });
+    // A silent node abroad must not hold up the probes at home.
+    for (name, is_domestic) in [("probes", true), ("foreign probes", false)] {
+        let probing = Arc::clone(state);
+        tasks.spawn_cancellable(name, async move { run_probes(&probing, is_domestic).await });
+    }
 }
 
 async fn run_lease_renewal(state: &RouterState) {
@@ -86,7 +89,7 @@ fn rank_node(state: &RouterState, node: &UpstreamNode) -> (bool, bool, f64) {
     (!node.health.is_up(), *node.domain() != state.local_domain, node.health.latency_s())
 }
 
-async fn run_probes(state: &RouterState) {
+async fn run_probes(state: &RouterState, is_domestic: bool) {
     let mut ticks = tokio::time::interval(PROBE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for round in 0.. {
@@ -94,9 +97,10 @@ async fn run_probes(state: &RouterState) {
         let view = state.cluster_view.current();
         let is_idle = !view.nodes.iter().any(|node| node.health.was_requested(IDLE_TIME));
         let mut nodes = choose_probe_targets(&view, state, round);
+        nodes.retain(|node| (*node.domain() == state.local_domain) == is_domestic);
         // Any answer proves as much as a probe.
         nodes.retain(|node| {
-            !node.health.has_answered(match (is_idle, *node.domain() == state.local_domain) {
+            !node.health.has_answered(match (is_idle, is_domestic) {
                 (true, _) => IDLE_TIME,
                 (false, true) => PROBE_INTERVAL / 2,
                 (false, false) => FOREIGN_SILENCE_MAX,

@@ -22,7 +22,7 @@ pub enum ChangeCommand {
         #[command(flatten)]
         cluster: LawClusterArgs,
     },
-    /// Begin a change: a new version of a pack, the end of a suspension, or the claim to a place.
+    /// Begin a change: a new version of a pack, the end of a suspension, or the claim to a place or its hosting.
     Draft {
         #[command(flatten)]
         subject: DraftSubject,
@@ -155,6 +155,9 @@ pub struct DraftSubject {
     /// Claim a place that no domain owns.
     #[arg(long, value_name = "PLACE")]
     pub(super) claim: Option<Jurisdiction>,
+    /// Keep the data of a place whose own domain the cluster lacks. Its pack must allow a transfer to yours.
+    #[arg(long, value_name = "PLACE")]
+    pub(super) host: Option<Jurisdiction>,
 }
 
 #[derive(Debug, Args)]

@@ -51,7 +51,7 @@ fn create_key(file: &Path, domain: &str, holder: &KeyHolder) -> Result<CommandRe
     let roles = Vec::from_iter(roles.iter().map(|role| role.as_str())).join(",");
     let text = format!(
         "The private key is in {}. Give it to nobody.\nThe public key is {key}\n\n\
-         Next, if your domain has no keys yet, its operator puts this into owners.toml:\n\n{snippet}\n\
+         Next, if your domain has no keys yet, its operator puts this into pki/trust/owners.toml, and runs `bailiwick cluster trust`:\n\n{snippet}\n\
          Otherwise a colleague with the role `keys` runs:\n\n\
          bailiwick policy key add {key} --person {person} --roles {roles}",
         file.display()

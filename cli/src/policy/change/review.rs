@@ -84,7 +84,10 @@ fn verify_draft(log: &v1::LawLog, id: &str, shown: &v1::PolicyDraft) -> Option<S
             )
         }
         DraftChange::Claim { place } => {
-            (place.as_str() == shown.pack(), format!("the claim to {place}"))
+            (place.to_canonical().as_str() == shown.pack(), format!("the claim to {place}"))
+        }
+        DraftChange::Host { place } => {
+            (place.to_canonical().as_str() == shown.pack(), format!("the hosting of {place}"))
         }
     };
     let has_same_kind = shown.source.is_some() == matches!(change, DraftChange::Pack { .. });

@@ -39,11 +39,12 @@ pub(super) async fn draft_subject(
     grounds: &DraftGrounds,
 ) -> StepResult {
     let source = subject.file.as_deref().map(read_pack).transpose()?;
-    let change = match (&source, &subject.lift, &subject.claim) {
+    let change = match (&source, &subject.lift, &subject.claim, &subject.host) {
         (Some(source), ..) => DraftChange::Pack { sha256: sha256_hex(source.as_bytes()) },
-        (_, Some(id), _) => DraftChange::Lift { suspension: client.find_suspension_id(id)? },
-        (.., Some(place)) => DraftChange::Claim { place: place.clone() },
-        _ => return Err(ChangeError::Usage("name a file, --lift or --claim")),
+        (_, Some(id), ..) => DraftChange::Lift { suspension: client.find_suspension_id(id)? },
+        (.., Some(place), _) => DraftChange::Claim { place: place.clone() },
+        (.., Some(place)) => DraftChange::Host { place: place.clone() },
+        _ => return Err(ChangeError::Usage("name a file, --lift, --claim or --host")),
     };
     create_draft(client, change, source, grounds).await
 }

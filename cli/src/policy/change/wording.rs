@@ -69,7 +69,7 @@ pub(super) fn describe_effect(effect: &v1::DraftEffect) -> Vec<String> {
     }
     let changed: u64 = effect.changed_decisions.iter().map(|group| group.count).sum();
     lines.push(format!(
-        "{changed} of {decisions} decisions of the last {days} days would have been different."
+        "{changed} of {decisions} decisions of the last {days} days would have been different, without groups of fewer than k_min users."
     ));
     for v1::ChangedDecisions { place, before, after, count } in &effect.changed_decisions {
         let after = if before == after { "the same variant, on other terms" } else { after };

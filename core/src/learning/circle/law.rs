@@ -110,6 +110,20 @@ impl LearningLaw<'_> {
         // The people of a pack that is newer than the run took part under its parent.
         let mut packs = self.list_packs(&terms.circle);
         packs.retain(|pack, _| !self.is_excluded(terms, pack));
+        // Those of a place that was not hosted yet took no part.
+        packs.retain(|pack, _| {
+            let rules = self.packs.resolve_place(pack, self.day);
+            !rules.is_hosted()
+                || rules.files().any(|file| terms.included_packs.contains_key(file.pack()))
+        });
+        // A host has no right of its own to what it learned.
+        let is_own = |pack, home| {
+            self.packs
+                .resolve_place(pack, self.day)
+                .resolution
+                .domain()
+                .is_none_or(|own| own == home)
+        };
         packs.extend(terms.included_packs.clone());
         terms.circle.contains(domain)
             && terms
@@ -117,9 +131,9 @@ impl LearningLaw<'_> {
                 .domains()
                 .iter()
                 .all(|from| from == domain || packs.values().any(|home| home == from))
-            && packs
-                .iter()
-                .all(|(pack, home)| home == domain || self.can_reach(pack, domain, epsilon))
+            && packs.iter().all(|(pack, home)| {
+                home == domain && is_own(pack, home) || self.can_reach(pack, domain, epsilon)
+            })
     }
 
     /// Returns whether a run may learn from the people who live in `home`.
@@ -167,13 +181,15 @@ impl LearningLaw<'_> {
         Ok(self.build_terms(circle, Some(noise.budget.epsilon())))
     }
 
-    /// Checks that each domain has a pack that reaches all the others.
+    /// Checks that each domain has a pack that reaches all the others. A hosted one does not count, or it could lead
+    /// the domain into a circle that leaves out its own people.
     fn check_reach(
         &self,
         circle: &LearningCircle,
         epsilon: Option<f64>,
     ) -> Result<(), CircleRefusal> {
-        let packs = self.list_packs(circle);
+        let mut packs = self.list_packs(circle);
+        packs.retain(|pack, _| !self.packs.resolve_place(pack, self.day).is_hosted());
         for from in circle.domains() {
             let mut reaching: Vec<_> = packs.iter().filter(|(_, home)| *home == from).collect();
             for to in circle.domains().iter().filter(|to| *to != from) {

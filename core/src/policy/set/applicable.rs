@@ -50,6 +50,12 @@ impl JurisdictionRules {
         self.versions().flat_map(PackResolution::files)
     }
 
+    /// Returns whether another domain stands for the pack's own.
+    #[must_use]
+    pub fn is_hosted(&self) -> bool {
+        self.domain.as_ref() != self.resolution.domain()
+    }
+
     /// Returns whether the domain of `other` is in the reach.
     #[must_use]
     pub fn can_reach(&self, other: &Self) -> bool {
@@ -131,10 +137,11 @@ impl PackSet {
         }
         let mut rules =
             JurisdictionRules::new(choose_resolution(&current), [current, upcoming].concat(), day);
-        let holding =
-            self.suspensions.iter().filter(|suspension| suspension.scope.covers(place, &rules));
-        rules.suspended_signals =
-            holding.flat_map(|suspension| suspension.target.removed_signals().iter()).collect();
+        let host = rules.resolution.files().iter().find_map(|file| self.hosts.get(file.pack()));
+        if let Some(host) = host.filter(|host| rules.reach.contains(host)) {
+            rules.domain = Some(host.clone());
+        }
+        rules.suspended_signals = self.find_suspended_signals(place, &rules);
         rules
     }
 }

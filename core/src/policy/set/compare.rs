@@ -74,7 +74,10 @@ pub fn diff_sets(old: &PackSet, new: &PackSet, from: Date) -> Vec<PlaceChange> {
 fn list_affected_codes(old: &PackSet, new: &PackSet) -> BTreeSet<Jurisdiction> {
     let mut codes = &old.list_codes() | &new.list_codes();
     let ([was], [is]) = (old.timelines.as_slice(), new.timelines.as_slice()) else { return codes };
-    if old.suspensions != new.suspensions || was.unusable_packs != is.unusable_packs {
+    if old.suspensions != new.suspensions
+        || old.hosts != new.hosts
+        || was.unusable_packs != is.unusable_packs
+    {
         return codes;
     }
     let files = || was.files().chain(is.files());

@@ -8,9 +8,9 @@ use jiff::civil::Date;
 
 use super::timeline::PackTimeline;
 use super::{PackSetError, PackSetErrors, Suspension, SuspensionScope, faults};
-use crate::ids::Jurisdiction;
+use crate::ids::{DomainId, Jurisdiction};
 use crate::place_code::respelled_codes;
-use crate::policy::PackFile;
+use crate::policy::{PackFile, SignalSet};
 
 /// A pack that was read, or the id of an unreadable one.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,6 +27,10 @@ pub struct PackSet {
     /// The newest set comes first.
     pub(super) timelines: Vec<Arc<PackTimeline>>,
     pub(super) suspensions: Vec<Suspension>,
+    /// The signals that the suspensions take, by the canonical code of their place. So their number costs no time.
+    pub(super) suspended_places: BTreeMap<String, SignalSet>,
+    /// The domains that stand for those of packs which the cluster lacks.
+    pub(super) hosts: BTreeMap<Jurisdiction, DomainId>,
 }
 
 impl PackSet {
@@ -61,26 +65,45 @@ impl PackSet {
         let (mut timeline, errors) = faults::select_sound_versions(files);
         names.retain(|pack| !timeline.versions.contains_key(pack));
         timeline.unusable_packs = names.iter().map(|pack| pack.to_capitals().into()).collect();
-        (Self { timelines: vec![Arc::new(timeline)], suspensions: Vec::new() }, errors)
+        let set = Self {
+            timelines: vec![Arc::new(timeline)],
+            suspensions: Vec::new(),
+            suspended_places: BTreeMap::new(),
+            hosts: BTreeMap::new(),
+        };
+        (set, errors)
     }
 
     /// Returns the same packs under these suspensions, in place of any earlier ones.
     #[must_use]
     pub fn with_suspensions(&self, suspensions: &[Suspension]) -> Self {
-        Self { timelines: self.timelines.clone(), suspensions: suspensions.to_vec() }
+        let mut suspended_places = BTreeMap::new();
+        for Suspension { scope, target } in suspensions {
+            if let SuspensionScope::Place(place) = scope {
+                let code = place.to_canonical().as_str().to_owned();
+                let signals: &mut SignalSet =
+                    suspended_places.entry(code).or_insert(SignalSet::EMPTY);
+                *signals = signals.union(target.removed_signals());
+            }
+        }
+        Self { suspensions: suspensions.to_vec(), suspended_places, ..self.clone() }
+    }
+
+    /// Returns the same packs with these hosts, by pack. A host stands for the pack's domain while the pack reaches it.
+    #[must_use]
+    pub fn with_hosts(self, hosts: BTreeMap<Jurisdiction, DomainId>) -> Self {
+        Self { hosts, ..self }
     }
 
     /// Returns a set in which the packs and suspensions of both hold. A place that has different domains in the two
-    /// counts as STRICT until the roll-out is done.
+    /// counts as STRICT until the roll-out is done. The hosts are those of the old set.
     #[must_use]
     pub fn for_rollout(old: &Self, new: &Self) -> Self {
         fn join<T: Clone + PartialEq>(new: &[T], old: &[T]) -> Vec<T> {
             new.iter().chain(old.iter().filter(|one| !new.contains(one))).cloned().collect()
         }
-        Self {
-            timelines: join(&new.timelines, &old.timelines),
-            suspensions: join(&new.suspensions, &old.suspensions),
-        }
+        Self { timelines: join(&new.timelines, &old.timelines), ..old.clone() }
+            .with_suspensions(&join(&new.suspensions, &old.suspensions))
     }
 
     /// Returns whether the set holds old and new packs.

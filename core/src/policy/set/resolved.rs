@@ -95,7 +95,7 @@ impl PackResolution {
         }
     }
 
-    pub(super) fn domain(&self) -> Option<&DomainId> {
+    pub(crate) fn domain(&self) -> Option<&DomainId> {
         self.as_pack()?.domain()
     }
 

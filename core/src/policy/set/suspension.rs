@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::JurisdictionRules;
+use super::{JurisdictionRules, PackSet};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::{AlgorithmVariant, ClosedEnum as _, ParseEnumError, Signal, SignalSet};
 
@@ -25,14 +25,25 @@ pub enum SuspensionScope {
     Place(Jurisdiction),
 }
 
-impl SuspensionScope {
-    pub(super) fn covers(&self, place: &Jurisdiction, rules: &JurisdictionRules) -> bool {
-        match self {
-            Self::Domain(domain) => rules.domain.as_ref() == Some(domain),
-            Self::Place(scope) => {
-                place.is_within(scope) || rules.files().any(|file| file.pack().is_within(scope))
+impl PackSet {
+    pub(super) fn find_suspended_signals(
+        &self,
+        place: &Jurisdiction,
+        rules: &JurisdictionRules,
+    ) -> SignalSet {
+        let mut signals = SignalSet::EMPTY;
+        for Suspension { scope, target } in &self.suspensions {
+            if matches!(scope, SuspensionScope::Domain(own) if rules.domain.as_ref() == Some(own)) {
+                signals = signals.union(target.removed_signals());
             }
         }
+        let codes = rules.files().map(|file| file.pack()).chain([place]);
+        for code in codes.filter(|_| !self.suspended_places.is_empty()) {
+            let code = code.to_canonical();
+            let holding = code.prefixes().filter_map(|prefix| self.suspended_places.get(prefix));
+            signals = holding.fold(signals, |all, own| all.union(*own));
+        }
+        signals
     }
 }
 

@@ -10,6 +10,9 @@ use super::keys::{grant_all_roles, open_key};
 use crate::dev::DevError;
 use crate::dev::plan::parse_domain_id;
 
+/// The packs whose own domains `dev` lacks, and which reach `eu`.
+const HOSTED_BY_EU: [&str; 2] = ["UK", "CH"];
+
 /// Gives a new or an older state its staff. An existing `owners.toml` stays, since the ledger takes it only once.
 pub(in crate::dev) fn write_owners(
     layout: &StateLayout,
@@ -33,6 +36,8 @@ pub(in crate::dev) fn write_owners(
         domain.trial_wait_seconds = wait_seconds;
         domain.keys.push(grant_all_roles(person, open_key(person, layout)?.public_key()));
     }
+    let hosted = HOSTED_BY_EU.iter().filter_map(|pack| pack.parse().ok());
+    owners.domains.entry(parse_domain_id("eu")?).or_default().hosts.extend(hosted);
     let text = toml::to_string(&owners).map_err(|error| DevError::Config(error.to_string()))?;
     Ok(bailiwick_base::secret::replace_public_file(&file, text.as_bytes())?)
 }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
-use bailiwick_core::learning::LearningCircle;
 use bailiwick_core::policy::LimitValues;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
@@ -140,7 +139,7 @@ impl FederatedLearning {
 
     /// Returns the strictest limits among the packs of this domain.
     pub(crate) fn domain_limits(&self) -> LimitValues {
-        self.circle_view().law().meet_limits(&LearningCircle::from_iter([self.domain().clone()]))
+        self.circle_view().domain_limits(self.domain())
     }
 
     fn pause_after(&self, build_time: Duration) -> Duration {

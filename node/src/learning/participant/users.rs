@@ -71,6 +71,7 @@ pub fn may_train_on(
 ) -> bool {
     let decision = decide_with(law, &person.facts.to_request_facts(&person.consent));
     law.home.domain.as_ref() == Some(local_domain.domain())
+        && person.consent.left_at.is_none()
         && decision.event_placement == EventPlacement::Linked(local_domain.domain().clone())
         && decision.trace.age >= ADULT_AGE
         && !decision.trace.terms.has_age_rule

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
+use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
@@ -77,6 +78,11 @@ impl Node for ClusterService {
         &self,
         request: Request<edge::GetTopologyCall>,
     ) -> RpcResult<edge::Topology> {
+        if let Some(PeerInfo { identity, .. }) = request.extensions().get()
+            && identity.domain == *self.context.domain()
+        {
+            self.machine.note_router(&identity.name);
+        }
         Ok(Response::new(self.topology(request.get_ref())))
     }
 
@@ -92,6 +98,14 @@ impl ClusterService {
         *node == self.context.identity.node_id()
             || self.mesh.is_connected(node)
             || heard.is_some_and(|at| at.elapsed() < SILENCE_MAX)
+    }
+
+    /// Does the same, but waits until a node that has just stopped would no longer count.
+    pub(crate) async fn stays_reachable(&self, node: &NodeId) -> bool {
+        if self.is_reachable(node) {
+            tokio::time::sleep(SILENCE_MAX + STATUS_TIMEOUT).await;
+        }
+        self.is_reachable(node)
     }
 
     fn topology(&self, call: &edge::GetTopologyCall) -> edge::Topology {
@@ -119,6 +133,9 @@ impl ClusterService {
         if call.known_version != view.applied_index {
             // For an older router, a pack that it can't read would make the whole place STRICT.
             topology.packs = view.ledger.pack_sources(call.pack_schema.max(1));
+            let hosts = view.ledger.list_hosts().into_iter();
+            topology.hosts =
+                hosts.map(|(pack, host)| (pack.to_string(), host.to_string())).collect();
             let today = self.context.now().utc_date().unwrap_or_default();
             topology.public_drafts = view.ledger.report_public_drafts(self.context.domain(), today);
             let holding =
@@ -152,6 +169,7 @@ impl ClusterService {
             key_epoch: Some(machine.key_ring.current_epoch()),
             newest_key_epoch: Some(machine.key_ring.newest_epoch()),
             holds_upgrade: self.holds_upgrade(),
+            routers: machine.list_routers(),
         }
     }
 
@@ -180,7 +198,15 @@ impl ClusterService {
         answers.insert(self.context.identity.node_id(), self.local_status());
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
         let domains = domains.collect();
-        let warnings = view.ledger.list_warnings(self.context.now());
+        let mut warnings = view.ledger.list_warnings(self.context.now());
+        warnings.extend(self.machine.config.tokens.list_warnings());
+        let without_edge =
+            view.domains.iter().filter(|(_, own)| own.edge_url.is_none() && view.domains.len() > 1);
+        warnings.extend(without_edge.map(|(domain, _)| {
+            format!(
+                "domain {domain} names no edge, so its users can't consent or erase abroad; set `edge` in its nodes' settings"
+            )
+        }));
         v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.into_values()) }
     }
 

@@ -69,12 +69,20 @@ impl ClusterService {
             NodeProblem::blocking("groups", format!("group {} has not caught up", group.id()))
         }));
         let (view, skew) = (self.control.view(), self.peer_statuses.median_clock_skew_ms());
+        let own = self.context.identity.node_id();
+        let mut peers = view.nodes.keys().filter(|node| **node != own).peekable();
+        let has_peers = peers.peek().is_some() || !self.machine.config.seeds.is_empty();
+        let is_heard = match view.nodes.is_empty() {
+            true => !self.peer_statuses.latest_hellos().is_empty(),
+            false => peers.any(|node| self.is_reachable(node)),
+        };
         let checks = [
             (
-                !view.nodes.contains_key(&self.context.identity.node_id()),
-                "registry",
-                "this node is not registered",
+                !found.is_empty() && has_peers && !is_heard,
+                "peers",
+                "no peer answers: start them, and open the UDP ports (7000) both ways",
             ),
+            (!view.nodes.contains_key(&own), "registry", "this node is not registered"),
             (
                 !self.has_stated_packs.load(Ordering::Relaxed),
                 "packs",

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
+use bailiwick_core::limits;
 use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
@@ -76,19 +77,32 @@ impl ErasureService {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<v1::ErasureReceipt, Failure> {
-        let user = self.users.require_local_user(caller)?;
-        let asked = if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at };
-        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
+        let user = self.users.require_stored_user(caller).await?;
+        // The group would lower a later time, and the id could not be derived from the tombstone.
+        let latest = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
+        let asked =
+            if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at.min(latest) };
+        let derive_id = |asked| ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
+        let id = derive_id(asked);
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let erased_at = users::read::read_erased_at(user.shard.group.reader(), &user.key)?;
         let erase = UserErasure {
             receipt_hash: id.hash(),
             holder_hash: id.holder_hash(&user.key),
             is_trainable: self.is_trainable(&user)?,
+            is_move: false,
+            earlier_receipt: erased_at.map(|at| derive_id(at).hash()),
         };
         let log_index = self.erase_rows(&user, &erase, asked).await?;
         let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
         let (group, reader) = (user.shard.group.id(), user.shard.group.reader());
         if let Some(erasure) = users::read::read_erasure(reader, &erase.receipt_hash)? {
-            self.queue_slice_erasures(group, erase.receipt_hash, &erasure, caller.token.as_ref());
+            self.queue_slice_erasures(
+                user.key,
+                erase.receipt_hash,
+                &erasure,
+                caller.token.as_ref(),
+            );
         }
         Ok(v1::ErasureReceipt {
             not_asked: not_asked
@@ -142,10 +156,9 @@ impl ErasureService {
         request: &v1::GetErasureRequest,
     ) -> Result<v1::Erasure, Failure> {
         let id = ErasureReceiptId(validate::parse_erasure_id(&request.id)?);
-        let user = self.users.require_local_user(caller)?;
+        let user = self.users.require_stored_user(caller).await?;
         let erasure = self.find_erasure(&user, &id).await?;
-        let group = user.shard.group.id();
-        self.queue_slice_erasures(group, id.hash(), &erasure, caller.token.as_ref());
+        self.queue_slice_erasures(user.key, id.hash(), &erasure, caller.token.as_ref());
         let members = self.collect_member_erasures(user.shard, &erasure).await;
         let slices: Vec<_> = erasure.slices.iter().map(slice_to_proto).collect();
         let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();

@@ -7,12 +7,13 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceErasureRequest;
 use parking_lot::Mutex;
 
+use crate::crypto::UserKey;
 use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
@@ -27,7 +28,7 @@ const ERASURE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 struct PendingSliceErasure {
     token: String,
-    group: GroupId,
+    user: UserKey,
     asked: UnixMillis,
     domains: Vec<DomainId>,
     former_homes: Vec<DomainId>,
@@ -65,7 +66,7 @@ impl ErasureService {
     /// Queues an erasure for the domains that hold a slice and have not confirmed that they erased it.
     pub(super) fn queue_slice_erasures(
         &self,
-        group: &GroupId,
+        user: UserKey,
         receipt: [u8; 32],
         erasure: &ErasureProgress,
         token: Option<&String>,
@@ -73,10 +74,10 @@ impl ErasureService {
         let pending = erasure.slices.iter().filter(|(_, erased)| erased.is_none());
         let domains: Vec<DomainId> = pending.map(|(domain, _)| domain.clone()).collect();
         if let (Some(token), false) = (token, domains.is_empty()) {
-            let (token, group, asked) = (token.clone(), group.clone(), erasure.asked_at);
+            let (token, asked) = (token.clone(), erasure.asked_at);
             let former_homes = erasure.former_homes.clone();
             self.slice_erasures
-                .add(receipt, PendingSliceErasure { token, group, asked, domains, former_homes });
+                .add(receipt, PendingSliceErasure { token, user, asked, domains, former_homes });
         }
     }
 
@@ -120,10 +121,8 @@ impl ErasureService {
         if !is_confirmed {
             return Err(Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"));
         }
-        let shard = self.users.shards.iter().find(|s| *s.group.id() == pending.group);
-        let missing = || Failure::new(ErrorKind::Broken, "no such group runs here");
-        let shard = shard.ok_or_else(missing)?;
-        let build = || Ok(shard.builder.record_slice_erasure(receipt, domain, self.context.now()));
+        let (shard, now) = (self.users.shards.shard_of(&pending.user)?, self.context.now());
+        let build = || Ok(shard.builder.record_slice_erasure(receipt, domain, now));
         self.users.propose_with_retry(shard, build).await.map(|_| ())
     }
 
@@ -134,7 +133,7 @@ impl ErasureService {
         request: &SliceErasureRequest,
     ) -> Result<(), Failure> {
         let visitor = self.users.locate_for_home(from, &request.token)?;
-        self.erase_for_home(&visitor, request).await
+        self.erase_for_home(&visitor, request, false).await
     }
 
     /// Erases a user whose home is another domain.
@@ -142,6 +141,7 @@ impl ErasureService {
         &self,
         user: &LocalUser<'_>,
         request: &SliceErasureRequest,
+        is_move: bool,
     ) -> Result<(), Failure> {
         let receipt = request.receipt.as_slice().try_into();
         let bad = |_| Failure::invalid_field("receipt", "a receipt's hash has 32 bytes");
@@ -150,6 +150,8 @@ impl ErasureService {
             receipt_hash: receipt.map_err(bad)?,
             holder_hash: [0; 32],
             is_trainable: self.is_trainable(user)?,
+            is_move,
+            earlier_receipt: None,
         };
         self.erase_rows(user, &erase, UnixMillis(request.asked_ms)).await.map(|_| ())
     }
@@ -162,7 +164,7 @@ mod tests {
     fn pending(token: &str, domains: &[&str]) -> PendingSliceErasure {
         PendingSliceErasure {
             token: token.to_owned(),
-            group: "users-eu-0".parse().unwrap(),
+            user: UserKey::from_bytes([1; 32]),
             asked: UnixMillis(5),
             former_homes: Vec::new(),
             domains: domains.iter().map(|domain| domain.parse().unwrap()).collect(),

@@ -13,7 +13,6 @@ use bailiwick_proto::v1;
 use super::{EventService, PendingEvents, RecordError, build_response};
 use crate::cluster::GroupError;
 use crate::event_buffer::{BufferError, BufferedBatch, DeliveryOutcome};
-use crate::service::UserShard;
 use crate::users::CommandOutcome;
 
 impl From<BufferError> for Failure {
@@ -106,15 +105,6 @@ impl EventService {
             return Ok(DeliveryOutcome::Deferred);
         };
         shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
-        let Ok(facts) = self.current_request_facts(shard, &batch) else {
-            return Ok(DeliveryOutcome::Deferred);
-        };
-        let stored_facts = &batch.request_facts;
-        let law = self.context.resolve_law(&stored_facts.home, &stored_facts.location);
-        if self.context.require_policy_lease().is_err() {
-            return Ok(DeliveryOutcome::Deferred);
-        }
-        let decision = decide_with(&law, &facts);
         let pending = PendingEvents {
             key: batch.user_key,
             shard,
@@ -123,6 +113,13 @@ impl EventService {
             asked_at: batch.asked_at,
             timeout: self.context.time_limits.events_timeout,
         };
+        let law = self.context.resolve_law(&pending.facts.home, &pending.facts.location);
+        let (Ok(facts), Ok(())) =
+            (self.current_request_facts(&pending), self.context.require_policy_lease())
+        else {
+            return Ok(DeliveryOutcome::Deferred);
+        };
+        let decision = decide_with(&law, &facts);
         Ok(match self.store_as_decided(&pending, &decision).await.map(|stored| stored.total()) {
             Ok((_, 0)) => DeliveryOutcome::Dropped,
             Ok(_) => DeliveryOutcome::Delivered,
@@ -134,13 +131,8 @@ impl EventService {
         })
     }
 
-    fn current_request_facts(
-        &self,
-        shard: &UserShard,
-        batch: &BufferedBatch,
-    ) -> Result<RequestFacts, Failure> {
-        let record = shard.read_user(&batch.user_key)?;
-        let consent = &self.context.open_local(&record)?.consent;
-        Ok(batch.request_facts.to_request_facts(consent))
+    fn current_request_facts(&self, pending: &PendingEvents<'_>) -> Result<RequestFacts, Failure> {
+        let choices = self.users.read_known(&pending.user())?.choices;
+        self.add_stored_facts(pending, pending.facts.to_request_facts(&choices))
     }
 }

@@ -10,20 +10,12 @@ use bailiwick_proto::store::EventRow;
 use bailiwick_raft::types::LogVersion;
 
 use super::store::add_outcome;
-use super::{EventService, PendingEvents, RecordError, facts_from_caller};
+use super::{EventService, PendingEvents, RecordError};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::{
-    CommandOutcome, CommandRefusal, CountingPolicy, EventKind, StoredRequestFacts, UserEvent,
-};
+use crate::users::{CommandOutcome, CommandRefusal, CountingPolicy, EventKind, UserEvent};
 
 impl EventService {
-    /// Returns the caller's facts as if the request were made at home.
-    pub(in crate::service) fn facts_at_home(&self, caller: &VerifiedCaller) -> StoredRequestFacts {
-        let facts = facts_from_caller(caller, self.context.anonymous_service);
-        StoredRequestFacts { location: caller.home().clone(), ..facts }
-    }
-
     pub(in crate::service) async fn store_foreign_instructions(
         &self,
         caller: &VerifiedCaller,
@@ -36,6 +28,9 @@ impl EventService {
                 part.iter().map(|one| instruction_to_event(one, now)).collect::<Result<_, _>>()?;
             let stored = self.store_instructions(&pending, &events).await;
             add_outcome(&mut total, &stored.map_err(error_to_failure)?);
+        }
+        if total.0.accepted > 0 {
+            self.users.note_token_of_change(caller, &pending.user()).await;
         }
         Ok(total.0)
     }
@@ -63,7 +58,7 @@ impl EventService {
             key,
             shard,
             events: Vec::new(),
-            facts: self.facts_at_home(caller),
+            facts: caller.facts_at_home(self.context.anonymous_service),
             asked_at: caller.asked_at,
             timeout: self.context.time_limits.write_timeout,
         })
@@ -74,7 +69,7 @@ fn instruction_to_event(
     instruction: &Instruction,
     now: UnixMillis,
 ) -> Result<UserEvent, CommandRefusal> {
-    let Instruction { id, item, is_unblock, at_ms } = instruction.clone();
+    let Instruction { id, item, is_unblock, at_ms, .. } = instruction.clone();
     let kind = if is_unblock { EventKind::Unblock } else { EventKind::Block };
     UserEvent::from_row(&EventRow {
         id,

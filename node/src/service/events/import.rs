@@ -1,16 +1,17 @@
 //! Imports past events of many users of this domain. The law decides for each user, as if they had sent the events at
-//! home. The facts and choices that are stored win over those of the rows.
+//! home. Rows can make what is stored of a user stricter, but never laxer.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::VerifiedToken;
+use bailiwick_auth::{TokenRefusal, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
-    AgeAssurance, AgeBand, Consent, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
+    AgeAssurance, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
 };
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
@@ -21,19 +22,20 @@ use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
+use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::control::ControlState;
-use crate::crypto::UserKey;
-use crate::service::UserShard;
 use crate::service::grpc::{RpcResult, collect_stream};
-use crate::users::{ConsentPatch, ConsentState, EventKind, StoredRequestFacts, read};
+use crate::service::user::access::LocalUser;
+use crate::users::{
+    AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, EventKind, KnownUser, StoredRequestFacts,
+    UserAnswer as _, UserClaim,
+};
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
 const CONCURRENT_USERS: usize = 64;
 /// Nobody waits for a single command of an import, so it may take longer than an app's.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time of a request that is older than any choice or erasure of its user. The group lets those win.
-const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 
 /// Imports past events.
 pub struct ImportService {
@@ -42,10 +44,10 @@ pub struct ImportService {
 }
 
 /// The rows of one user in one call.
-struct UserRows {
-    key: UserKey,
-    facts: StoredRequestFacts,
-    consent: Consent,
+struct UserRows<'a> {
+    user: LocalUser<'a>,
+    /// The home, the age and the consent that the rows state together.
+    stated: KnownUser,
     /// The events, each with its line.
     events: Vec<(u32, CheckedEvent)>,
 }
@@ -109,115 +111,129 @@ impl ImportService {
         token: &VerifiedToken,
         rows: Vec<v1::ImportedEvent>,
         report: &mut ImportEventsResponse,
-    ) -> Vec<UserRows> {
+    ) -> Vec<UserRows<'_>> {
         let mut users = BTreeMap::new();
         for (line, row) in (1..).zip(rows) {
-            let checked = validate::validate_import_row(row);
-            let Ok(row) = checked.map_err(|failure| report.leave_out(&failure.message, 1, [line]))
-            else {
-                continue;
-            };
-            let home = row.home.unwrap_or_else(|| token.home.clone());
-            if self.find_domain(&home).as_ref() != Some(self.events.context.domain()) {
-                report.leave_out("the home is not in the token's domain", 1, [line]);
-                continue;
+            if let Err(failure) = self.add_row(token, (line, row), &mut users) {
+                report.leave_out(&failure.message, 1, [line]);
             }
-            let key = self.events.users.shards.user_key(&token.issuer, &row.person);
-            let user = users.entry(*key.as_bytes()).or_insert_with(|| {
-                let (service, gpc) = (token.app.service, GlobalPrivacyControl::Absent);
-                let facts = StoredRequestFacts {
-                    location: home.clone(),
-                    home,
-                    service,
-                    age_band: row.age_band,
-                    age_assurance: AgeAssurance::Declared,
-                    gpc,
-                };
-                UserRows { key, facts, consent: Consent::None, events: Vec::new() }
-            });
-            // If the rows of a user differ, the youngest age and any refusal count.
-            let ages = [user.facts.age_band, row.age_band]
-                .into_iter()
-                .filter(|band| *band != AgeBand::Unknown);
-            user.facts.age_band =
-                ages.min_by_key(|band| band.lower_bound()).unwrap_or(AgeBand::Unknown);
-            if user.consent == Consent::None || is_refusal(row.consent) {
-                user.consent = row.consent;
-            }
-            user.events.push((line, row.event));
         }
         users.into_values().collect()
     }
 
-    async fn import_user(&self, mut user: UserRows) -> Result<ImportEventsResponse, Failure> {
+    fn add_row<'a>(
+        &'a self,
+        token: &VerifiedToken,
+        (line, row): (u32, v1::ImportedEvent),
+        users: &mut BTreeMap<Subject, UserRows<'a>>,
+    ) -> Result<(), Failure> {
+        let row = validate::validate_import_row(row)?;
+        let home = row.home.unwrap_or_else(|| token.home.clone());
+        if self.find_domain(&home).as_ref() != Some(self.events.context.domain()) {
+            return Err(Failure::new(ErrorKind::Refused, "the home is not in the token's domain"));
+        }
+        if !token.may_speak_for(&home) {
+            return Err(TokenRefusal::Home.into());
+        }
+        let facts = StoredRequestFacts {
+            location: home.clone(),
+            home,
+            service: token.app.service,
+            age_band: row.age_band,
+            age_assurance: AgeAssurance::Declared,
+            gpc: GlobalPrivacyControl::Absent,
+            stated_at: UnixMillis(0),
+        };
+        let rows = match users.entry(row.person) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let user = self.events.users.locate_subject(token, entry.key())?;
+                entry.insert(UserRows { user, stated: KnownUser::default(), events: Vec::new() })
+            }
+        };
+        rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
+        rows.events.push((line, row.event));
+        Ok(())
+    }
+
+    /// Stores the rows' consent where it holds. Returns the facts and the choices by which their events are decided,
+    /// or `None` for a user of another domain.
+    async fn merge_rows(
+        &self,
+        rows: &UserRows<'_>,
+        report: &mut ImportEventsResponse,
+    ) -> Result<Option<(StoredRequestFacts, ConsentState)>, Failure> {
+        let (users, consent) = (&self.events.users, rows.stated.choices.consent);
+        let is_abroad = |facts: &StoredRequestFacts| {
+            self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
+        };
+        let known = users.read_known(&rows.user)?;
+        let lives_here = !known.has_left() && !known.facts.as_ref().is_some_and(is_abroad);
+        let Some(stated) = rows.stated.facts.as_ref().filter(|_| lives_here) else {
+            return Ok(None);
+        };
+        let merged =
+            users.merge_choices(&rows.user, UserClaim::Import(stated, consent), BEFORE_ANY_CHOICE);
+        let KnownUser { mut choices, facts, .. } = match merged.await {
+            // A tombstone is later than any row's consent.
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                users.read_known(&rows.user)?.merge(UserClaim::Import(stated, Consent::None))?
+            }
+            merged => merged?,
+        };
+        // A refusal that is not stored holds for its own rows.
+        if consent.meaning() == AnswerMeaning::Refuses {
+            if choices.consent.meaning() == AnswerMeaning::Permits {
+                report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
+            }
+            choices.consent = consent;
+        }
+        Ok(facts.map(|facts| (facts, choices)))
+    }
+
+    async fn import_user(&self, mut rows: UserRows<'_>) -> Result<ImportEventsResponse, Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
-        let (shard, now) = (users.shards.shard_of(&user.key)?, clock_monitor.now()?);
-        let consent = self.settle_consent(shard, &user).await?;
-        let facts = self.settle_facts(shard, &user)?;
+        let (LocalUser { key, shard }, now) = (rows.user, clock_monitor.now()?);
+        let mut report = ImportEventsResponse::default();
+        let Some((facts, choices)) = self.merge_rows(&rows, &mut report).await? else {
+            let lines = rows.events.iter().map(|(line, _)| *line).collect();
+            leave_out_all("the person has a home in another domain", lines, &mut report);
+            return Ok(report);
+        };
         let law = context.resolve_law(&facts.home, &facts.location);
         context.require_policy_lease()?;
-        let request_facts = facts.to_request_facts(&consent);
+        let request_facts = facts.to_request_facts(&choices);
         let decision = decide_with(&law, &request_facts);
+        // Rows that are only counted leave no trace of their user.
+        let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_));
+        let places = (&facts.home, &facts.location);
         users.log_user_decision(
             "import",
-            Some(user.key),
-            (&facts.home, &facts.location),
+            is_linked.then_some(key),
+            places,
             &request_facts,
             &decision,
         )?;
-        let mut report = ImportEventsResponse::default();
         if shard.group.require_log_version(LogVersion::EIGHTH).is_err() {
-            for (line, _) in user.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo)
-            {
-                report.leave_out("an undo needs `cluster finalize-upgrade` first", 1, [line]);
-            }
+            let undos = rows.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo);
+            let lines = undos.map(|(line, _)| line).collect();
+            leave_out_all("an undo needs `cluster finalize-upgrade` first", lines, &mut report);
         }
         let days = law.policy.limits.get(LimitKind::EventsDays);
-        let (lines, events) = drop_expired(user.events, days, now, &mut report);
+        let (lines, events) = drop_expired(rows.events, days, now, &mut report);
         // An event without a time may be from before an erasure.
         let asked_at =
             if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
         let events = self.events.to_user_events(events, now);
-        let pending = PendingEvents {
-            key: user.key,
-            shard,
-            events,
-            facts,
-            asked_at,
-            timeout: COMMAND_TIMEOUT,
-        };
+        let pending =
+            PendingEvents { key, shard, events, facts, asked_at, timeout: COMMAND_TIMEOUT };
         pending.check_kinds()?;
-        let sent = u32::try_from(lines.len()).unwrap_or(u32::MAX);
-        // The group says how many rows it left out, but not which.
-        let lines_if_all = |count| lines.iter().copied().filter(move |_| count == sent);
         match self.events.store_as_decided(&pending, &decision).await {
-            Ok(stored) => {
-                let (total, _) = stored.total();
-                let linked =
-                    stored.linked.0.accepted.saturating_sub(total.undone + total.unmatched);
-                (report.linked, report.counted) = (linked, stored.counted.0.accepted);
-                report.undone = total.undone;
-                if decision.event_placement == EventPlacement::Aggregate {
-                    report.not_undone = total.unmatched;
-                }
-                report.duplicates = total.duplicates;
-                report.leave_out(
-                    "the person was erased since",
-                    total.erased,
-                    lines_if_all(total.erased),
-                );
-                let barred = sent.saturating_sub(total.accepted + total.duplicates + total.erased);
-                let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
-                report.leave_out(
-                    &format!("the law allows no storage ({})", codes.join(", ")),
-                    barred,
-                    lines_if_all(barred),
-                );
-            }
+            Ok(stored) => report_outcome(&stored, &decision, &lines, &mut report),
             Err(RecordError::Failed(failure))
                 if matches!(failure.kind, ErrorKind::Invalid | ErrorKind::Refused) =>
             {
-                report.leave_out(&failure.message, sent, lines_if_all(sent));
+                leave_out_all(&failure.message, lines, &mut report);
             }
             Err(RecordError::Failed(failure)) => return Err(failure),
             Err(RecordError::NoQuorum) => {
@@ -227,59 +243,33 @@ impl ImportService {
         }
         Ok(report)
     }
-
-    /// Returns the facts that the user's app last stated, as far as it has.
-    fn settle_facts(
-        &self,
-        shard: &UserShard,
-        user: &UserRows,
-    ) -> Result<StoredRequestFacts, Failure> {
-        let stored = read::read_request_facts(shard.group.reader(), &shard.cipher, &user.key)?;
-        let Some(stored) = stored else { return Ok(user.facts.clone()) };
-        let stored = self.events.context.open_local(&stored)?.clone();
-        let StoredRequestFacts { age_band, age_assurance, .. } =
-            *if stored.age_band == AgeBand::Unknown { &user.facts } else { &stored };
-        Ok(StoredRequestFacts { age_band, age_assurance, ..stored })
-    }
-
-    /// Stores the rows' consent if the user has made no choice, and returns the choices that hold. A refusal also
-    /// replaces a consent that an earlier row brought.
-    async fn settle_consent(
-        &self,
-        shard: &UserShard,
-        user: &UserRows,
-    ) -> Result<ConsentState, Failure> {
-        let EventService { context, users, .. } = &*self.events;
-        let read_stored = || -> Result<_, Failure> {
-            Ok(read::read_consent(shard.group.reader(), &shard.cipher, &user.key)?)
-        };
-        let stored = read_stored()?;
-        let is_open = stored == ConsentState::default()
-            || stored.asked_at == BEFORE_ANY_CHOICE && is_refusal(user.consent);
-        if !is_open || stored.consent == user.consent {
-            return Ok(stored);
-        }
-        let patch = ConsentPatch {
-            consent: Some(user.consent),
-            asked_at: BEFORE_ANY_CHOICE,
-            ..ConsentPatch::default()
-        };
-        let build =
-            || shard.builder.put_consent(shard.group.reader(), &user.key, patch, context.now());
-        match users.propose_with_retry(shard, build).await {
-            Ok((_, outcome)) => Ok(outcome.consent.unwrap_or(stored)),
-            // The user has chosen meanwhile, or was erased.
-            Err(failure) if failure.kind == ErrorKind::Stale => {
-                shard.group.read_barrier(COMMAND_TIMEOUT).await?;
-                read_stored()
-            }
-            Err(failure) => Err(failure),
-        }
-    }
 }
 
-fn is_refusal(consent: Consent) -> bool {
-    matches!(consent, Consent::Refused | Consent::Withdrawn)
+/// Tells in the report what became of a user's rows. The group says how many it left out, but not which.
+fn report_outcome(
+    stored: &StoredEvents,
+    decision: &Decision,
+    lines: &[u32],
+    report: &mut ImportEventsResponse,
+) {
+    let sent = u32::try_from(lines.len()).unwrap_or(u32::MAX);
+    let lines_if_all = |count| lines.iter().copied().filter(move |_| count == sent);
+    let (total, _) = stored.total();
+    report.linked = stored.linked.0.accepted.saturating_sub(total.undone + total.unmatched);
+    (report.counted, report.undone) = (stored.counted.0.accepted, total.undone);
+    if decision.event_placement == EventPlacement::Aggregate {
+        report.not_undone = total.unmatched;
+    }
+    report.duplicates = total.duplicates;
+    report.leave_out("the person was erased since", total.erased, lines_if_all(total.erased));
+    let barred = sent.saturating_sub(total.accepted + total.duplicates + total.erased);
+    let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
+    let reason = format!("the law allows no storage ({})", codes.join(", "));
+    report.leave_out(&reason, barred, lines_if_all(barred));
+}
+
+fn leave_out_all(reason: &str, lines: Vec<u32>, report: &mut ImportEventsResponse) {
+    report.leave_out(reason, u32::try_from(lines.len()).unwrap_or(u32::MAX), lines);
 }
 
 /// Reports the events that are older than the law keeps them, and returns the others. Instructions don't expire.
@@ -295,10 +285,6 @@ fn drop_expired(
     };
     let (kept, expired): (Vec<_>, Vec<_>) = events.into_iter().partition(is_kept);
     let reason = format!("older than the {days} days for which the law keeps events");
-    report.leave_out(
-        &reason,
-        u32::try_from(expired.len()).unwrap_or(u32::MAX),
-        expired.iter().map(|(line, _)| *line),
-    );
+    leave_out_all(&reason, expired.iter().map(|(line, _)| *line).collect(), report);
     kept.into_iter().unzip()
 }

@@ -19,7 +19,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, Service, decide_with,
+    ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, decide_with,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -36,13 +36,14 @@ pub use self::import::ImportService;
 use super::CatalogService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
+use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::catalog::ItemCatalog;
 use crate::cluster::ClockMonitor;
 use crate::cluster::RaftGroup;
 use crate::crypto::UserKey;
 use crate::event_buffer::EventBuffer;
-use crate::users::{CommandOutcome, EventKind, StoredRequestFacts, UserEvent};
+use crate::users::{CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent};
 
 /// The events of one request that are not stored yet.
 struct PendingEvents<'a> {
@@ -57,6 +58,10 @@ struct PendingEvents<'a> {
 }
 
 impl PendingEvents<'_> {
+    fn user(&self) -> LocalUser<'_> {
+        LocalUser { key: self.key, shard: self.shard }
+    }
+
     /// Checks that all members of the group know the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
         let version_needed = |event: &UserEvent| match event.kind {
@@ -127,13 +132,14 @@ impl EventService {
         let verified = caller.require_scope(TokenScope::Events)?;
         let law = self.context.resolve_law(&verified.home, &caller.location);
         self.context.require_policy_lease()?;
-        let key = self.users.shards.user_key(&verified.issuer, verified.user_subject());
+        self.users.require_known_domain(caller, &law)?;
+        let LocalUser { key, shard } = self.users.locate_user(caller)?;
         let now = self.clock_monitor.now()?;
         let pending = PendingEvents {
-            shard: self.users.shards.shard_of(&key)?,
+            shard,
             key,
             events: self.to_user_events(batch.events, now),
-            facts: facts_from_caller(caller, self.context.anonymous_service),
+            facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             timeout: self.context.time_limits.events_timeout,
         };
@@ -144,6 +150,7 @@ impl EventService {
         if user.home_status == HomeStatus::Unreachable && self.is_home(&law) {
             return self.buffer_events(&law, pending, facts).await;
         }
+        facts = self.add_stored_facts(&pending, facts)?;
         let mut decision = decide_with(&law, &facts);
         let is_linked = pending
             .events
@@ -154,7 +161,7 @@ impl EventService {
             && self.is_home(&law)
             && let Some(newest) = self.refreshed_facts(caller, receipt, &law, &pending).await
         {
-            facts = newest;
+            facts = self.add_stored_facts(&pending, newest)?;
             decision = decide_with(&law, &facts);
         }
         self.users.log_decision("events", caller, &facts, &decision)?;
@@ -163,6 +170,19 @@ impl EventService {
             Err(RecordError::Failed(failure)) => Err(failure),
             Err(RecordError::NoQuorum) => self.buffer_events(&law, pending, facts).await,
         }
+    }
+
+    /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age.
+    fn add_stored_facts(
+        &self,
+        pending: &PendingEvents<'_>,
+        facts: RequestFacts,
+    ) -> Result<RequestFacts, Failure> {
+        let known = self.users.read_known(&pending.user())?;
+        let merged = known.merge(UserClaim::Token(&pending.facts))?.facts;
+        let StoredRequestFacts { age_band, age_assurance, gpc, .. } =
+            *merged.as_ref().unwrap_or(&pending.facts);
+        Ok(RequestFacts { age_band, age_assurance, gpc, ..facts })
     }
 
     /// Reads the user's choices again as the group's leader has them; `None` if it can't confirm them.
@@ -212,6 +232,12 @@ impl EventService {
                     self.catalog.tell_abroad(&pending.key).await?;
                 }
             }
+            EventPlacement::Linked(domain) if !self.context.policy.has_domain(domain) => {
+                let words = format!(
+                    "the law keeps these events in domain {domain}, which this cluster lacks: add it, or host the router's place"
+                );
+                return Err(Failure::new(ErrorKind::Refused, words).into());
+            }
             EventPlacement::Linked(domain) | EventPlacement::Buffer(domain) => {
                 return Err(wrong_domain(domain).into());
             }
@@ -248,25 +274,13 @@ impl EventService {
     }
 }
 
-/// Returns the facts that a decision reads, apart from the user's choices.
-fn facts_from_caller(caller: &VerifiedCaller, anonymous: Service) -> StoredRequestFacts {
-    StoredRequestFacts {
-        home: caller.home().clone(),
-        location: caller.location.clone(),
-        service: caller.service_or(anonymous),
-        age_band: caller.age_band(),
-        age_assurance: caller.age_assurance(),
-        gpc: caller.gpc,
-    }
-}
-
 fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
     UserEvent {
         id: event.id,
         item: event.item,
         kind: event.kind,
         value: event.value,
-        at: event.at.unwrap_or(now),
+        at: event.at.map_or(now, |at| at.min(now)),
         log_id: event.log_id,
         position: event.position,
         order: event.order,

@@ -10,6 +10,7 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use futures::future::poll_immediate;
+use tokio::time::timeout;
 
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
@@ -95,6 +96,15 @@ impl EventService {
                     &self.store_instructions(pending, &instructions).await?,
                 ),
                 false => stored.has_lost_instructions = true,
+            }
+        }
+        if linked.is_empty() && decision.home_domain.as_ref() == Some(here) {
+            let (user, is_stored) = (pending.user(), stored.linked.0.accepted > 0);
+            let noted = self.users.note_facts(&user, (&pending.facts, pending.asked_at), is_stored);
+            match timeout(pending.timeout, noted).await {
+                Ok(Ok(())) => {}
+                Ok(Err(failure)) if failure.kind == ErrorKind::Broken => return Err(failure.into()),
+                _ => return Err(RecordError::NoQuorum),
             }
         }
         stored.counted = self.store_aggregate(pending, &counted, counting).await?;

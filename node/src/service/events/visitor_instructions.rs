@@ -86,5 +86,6 @@ fn event_to_instruction(event: &UserEvent) -> Instruction {
         item: event.item.to_string(),
         is_unblock: matches!(event.kind, EventKind::Unblock | EventKind::Undo),
         at_ms: Some(event.at.0),
+        blocked_ms: 0,
     }
 }

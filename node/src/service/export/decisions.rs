@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
@@ -40,6 +41,7 @@ pub(crate) struct DecisionFinder {
 impl DecisionFinder {
     pub(super) async fn add_decisions(
         &self,
+        token: &VerifiedToken,
         user: &UserKey,
         before: Option<UnixMillis>,
         export: &mut v1::ExportResponse,
@@ -65,7 +67,12 @@ impl DecisionFinder {
         if let Some((_, dropped)) = records.iter().nth_back(FOUND_RECORDS_MAX) {
             since_ms = since_ms.max(dropped.at_ms + 1);
         }
-        records.retain(|(_, record)| record.at_ms >= since_ms);
+        // A user without rows has no stored home that could keep another issuer out.
+        let is_allowed = |home: &str| {
+            !token.names_only_some_users()
+                || home.parse().is_ok_and(|home| token.may_speak_for(&home))
+        };
+        records.retain(|(_, record)| record.at_ms >= since_ms && is_allowed(&record.home));
         export.decisions = records.into_iter().map(decision_to_proto).collect();
         export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
     }

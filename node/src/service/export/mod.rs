@@ -17,7 +17,7 @@ use super::caller::VerifiedCaller;
 use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
-use crate::users::read::{self, EventReader, TimePosition};
+use crate::users::read::{EventReader, TimePosition};
 use crate::users::{StoredRequestFacts, UserEvent, UserReadError};
 
 /// The bytes of a page's events. The rest of a message is for blocks and decisions.
@@ -51,14 +51,12 @@ impl UserService {
         }
         let record = shard.read_user(&user.key)?;
         let record = self.context.open_local(&record)?;
-        let facts = read::read_request_facts(shard.group.reader(), &shard.cipher, &user.key)?;
-        let facts = facts.as_ref().map(|facts| self.context.open_local(facts)).transpose()?;
         export.consent = Some(self.consent_to_proto(caller, user, &record.consent, None));
         export.interests = Some(interests_to_proto(record.interests.clone(), None));
         export.blocked = record.blocked_items.iter().map(|block| block.item.to_string()).collect();
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
-        export.facts = facts.map(facts_to_proto);
-        self.decisions.add_decisions(&user.key, before, &mut export).await;
+        export.facts = record.facts.as_ref().map(facts_to_proto);
+        self.decisions.add_decisions(caller.require_token()?, &user.key, before, &mut export).await;
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
         {

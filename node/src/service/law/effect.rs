@@ -9,7 +9,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::ReplayRequest;
+use bailiwick_proto::peer::{ReplayAnswer, ReplayRequest};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
 use futures::future::join_all;
@@ -54,23 +54,19 @@ impl LawService {
             };
             effect.decisions += part.decisions;
             effect.incomplete_nodes.extend(part.incomplete_nodes);
-            part.changed_decisions.into_iter().for_each(|changed| counts.add(changed));
+            part.groups.into_iter().for_each(|changed| counts.add(changed));
         }
         Ok(v1::DraftEffect { days: request.days, changed_decisions: counts.into_rows(), ..effect })
     }
 
-    async fn fetch_replay(
-        &self,
-        node: &NodeId,
-        request: &ReplayRequest,
-    ) -> Option<v1::DraftEffect> {
+    async fn fetch_replay(&self, node: &NodeId, request: &ReplayRequest) -> Option<ReplayAnswer> {
         if *node == self.context.identity.node_id() {
             return timeout(CALL_TIMEOUT, self.replay_own_log(request)).await.ok()?.ok();
         }
         let answer =
             call_node(&self.rollout.mesh, node, RpcMethod::DecisionReplay, request, CALL_TIMEOUT)
                 .await;
-        v1::DraftEffect::decode(answer?).ok()
+        ReplayAnswer::decode(answer?).ok()
     }
 
     /// Answers another node. The counts stay in the domain, since they may be small.
@@ -86,7 +82,7 @@ impl LawService {
         Ok(RpcReply::Pinned(Pinned::new(self.context.domain().clone(), counts.into())))
     }
 
-    async fn replay_own_log(&self, request: &ReplayRequest) -> Result<v1::DraftEffect, Failure> {
+    async fn replay_own_log(&self, request: &ReplayRequest) -> Result<ReplayAnswer, Failure> {
         let deadline = Instant::now() + REPLAY_TIME_MAX;
         let mut comparison = self.compare_with_draft(&request.draft).await?;
         let since = self.context.now().plus_ms(-i64::from(request.days) * DAY_MS);
@@ -98,13 +94,12 @@ impl LawService {
         });
         let replayed =
             replayed.await.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
-        Ok(v1::DraftEffect {
+        Ok(ReplayAnswer {
             decisions: replayed.decisions,
-            changed_decisions: replayed.changes.into_rows(),
+            groups: replayed.changes.into_groups(),
             incomplete_nodes: Vec::from_iter(
                 replayed.is_incomplete.then(|| self.context.identity.name.to_string()),
             ),
-            ..v1::DraftEffect::default()
         })
     }
 }

@@ -165,9 +165,11 @@ impl LawService {
         };
         group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
         group.require_log_version(LogVersion::FOURTH)?;
+        let turn = self.rollout.staff_turn.lock().await;
         self.rollout
             .state(Content::Staff(StaffSignature { statement, key, signature, source }))
             .await?;
+        drop(turn);
         if matches!(action, StaffAction::Activate { .. } | StaffAction::Suspend { .. }) {
             // If it takes longer, the answer says `spreading`.
             let _ = tokio::time::timeout(BARRIER_TIMEOUT, self.rollout.settle_changes()).await;

@@ -8,6 +8,8 @@ use bailiwick_core::policy::{
     ApplicableLaw, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
     shipped_cases,
 };
+use bailiwick_proto::peer::ReplayedGroup;
+use bailiwick_proto::store::DecisionRecord;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
 
@@ -19,21 +21,56 @@ const PAIRS_MAX: usize = 4096;
 
 /// The number of changed decisions, by place and by the variants before and after.
 #[derive(Default)]
-pub(super) struct ChangeCounts(BTreeMap<[String; 3], u64>);
+pub(super) struct ChangeCounts(BTreeMap<([String; 3], bool), ReplayedGroup>);
 
 impl ChangeCounts {
-    pub(super) fn add(&mut self, changed: v1::ChangedDecisions) {
-        *self.0.entry([changed.place, changed.before, changed.after]).or_default() += changed.count;
+    pub(super) fn add(&mut self, part: ReplayedGroup) {
+        let key = ([&part.place, &part.before, &part.after].map(String::clone), part.is_anonymous);
+        let empty = || ReplayedGroup { count: 0, users: Vec::new(), ..part.clone() };
+        let group = self.0.entry(key).or_insert_with(empty);
+        (group.count, group.users_min) =
+            (group.count + part.count, group.users_min.max(part.users_min));
+        for user in part.users {
+            if group.users.len() < group.users_min as usize && !group.users.contains(&user) {
+                group.users.push(user);
+            }
+        }
     }
 
+    pub(super) fn into_groups(self) -> Vec<ReplayedGroup> {
+        self.0.into_values().collect()
+    }
+
+    /// Returns the groups of at least `k_min` users. An author could write a rule that matches one person, so even the
+    /// existence of a smaller group stays secret.
     pub(super) fn into_rows(self) -> Vec<v1::ChangedDecisions> {
+        let mut counts = BTreeMap::new();
+        for ((key, _), group) in self.0 {
+            if group.users.len() >= group.users_min.max(1) as usize {
+                *counts.entry(key).or_default() += group.count;
+            }
+        }
         let to_row = |([place, before, after], count): ([String; 3], u64)| v1::ChangedDecisions {
             place,
             before,
             after,
             count,
         };
-        self.0.into_iter().map(to_row).collect()
+        counts.into_iter().map(to_row).collect()
+    }
+}
+
+/// Adds the user of a record. Each request without a token counts as one. A visitor counts as none, since only the log
+/// at home names users.
+fn add_user(changed: ReplayedGroup, record: &DecisionRecord) -> ReplayedGroup {
+    let is_anonymous = record.row_key.is_empty()
+        && record.operation == "recommend"
+        && record.home == record.location;
+    let name = if is_anonymous { &record.log_id } else { &record.row_key };
+    ReplayedGroup {
+        users: Vec::from_iter(name.get(..8).map(<[u8]>::to_vec)),
+        is_anonymous,
+        ..changed
     }
 }
 
@@ -118,19 +155,18 @@ impl LawComparison {
                 replayed.is_incomplete = true;
                 continue;
             };
-            for input in
-                records.iter().filter(|record| record.at_ms >= since.0).filter_map(record_to_input)
-            {
+            for record in records.iter().filter(|record| record.at_ms >= since.0) {
+                let Some(input) = record_to_input(record) else { continue };
                 replayed.decisions += 1;
-                self.replay_decision(input)
-                    .into_iter()
-                    .for_each(|changed| replayed.changes.add(changed));
+                if let Some(changed) = self.replay_decision(input) {
+                    replayed.changes.add(add_user(changed, record));
+                }
             }
         }
         replayed
     }
 
-    fn replay_decision(&mut self, input: DecisionInput) -> Option<v1::ChangedDecisions> {
+    fn replay_decision(&mut self, input: DecisionInput) -> Option<ReplayedGroup> {
         if self.resolved.len() >= PAIRS_MAX {
             self.resolved.clear();
         }
@@ -143,11 +179,13 @@ impl LawComparison {
         let [before, after] = Some(decisions).filter(has_other_outcome)?;
         // The pack stands for the place. The code in a token could be as fine as a street.
         let place = after.packs.first()?.pack.to_string();
-        Some(v1::ChangedDecisions {
+        Some(ReplayedGroup {
             place,
             before: before.variant.to_string(),
             after: after.variant.to_string(),
             count: 1,
+            users_min: before.k_min().max(after.k_min()),
+            ..ReplayedGroup::default()
         })
     }
 }

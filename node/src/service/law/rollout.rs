@@ -42,6 +42,8 @@ pub(crate) struct LawRollout {
     pub(crate) clock: ClockMonitor,
     /// The time at which this node first saw each spreading change, by its position.
     pub(crate) first_seen: Mutex<BTreeMap<u64, Instant>>,
+    /// Held for each statement of staff, so that parallel ones can't all pass a bound.
+    pub(crate) staff_turn: tokio::sync::Mutex<()>,
 }
 
 impl LawRollout {
@@ -63,8 +65,13 @@ impl LawRollout {
     /// Signs and commits a statement. One that the ledger refuses never leaves this node, so no leader can keep it for
     /// a time when it would count.
     pub(crate) async fn state(&self, content: Content) -> Result<(), Failure> {
-        let statement = self.client.signer.sign_statement(content, self.clock.now()?);
-        match self.ledger().judge(&statement) {
+        let (ledger, now) = (self.ledger(), self.clock.now()?);
+        let bounded = match &content {
+            Content::Staff(signed) => ledger.check_bounds(self.context.domain(), signed, now),
+            _ => Ok(()),
+        };
+        let statement = self.client.signer.sign_statement(content, now);
+        match ledger.judge(&statement).and(bounded) {
             Ok(_) => self.client.commit_statement(statement).await,
             Err(LedgerRefusal::AlreadyStated) => Ok(()),
             Err(refusal) => Err(refusal.into()),

@@ -2,7 +2,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::policy::DomainSet;
+use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::{RpcReply, VerifiedPeer};
 use bailiwick_proto::export::MovingHistory;
 use bailiwick_proto::failure::Failure;
@@ -16,7 +16,7 @@ use prost::Message as _;
 use crate::blobs::sha256_of;
 use crate::service::UserService;
 use crate::service::user::access::LocalUser;
-use crate::users::{BlockedItem, ConsentState, DeclaredInterests, UserRecord, read};
+use crate::users::{BlockedItem, ConsentState, DeclaredInterests, UserClaim, UserRecord, read};
 
 /// A user whose home this domain was.
 struct FormerUser {
@@ -32,6 +32,10 @@ impl UserService {
         request: HandoverRequest,
     ) -> Result<RpcReply, Failure> {
         let user = self.users.locate_for_home(from, &request.token)?;
+        if request.has_moved && self.read_former_user(&user).await?.is_some() {
+            let now = self.context.now();
+            self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
+        }
         Ok(RpcReply::exported(&self.build_handover(&user, from.domain()).await?))
     }
 
@@ -69,12 +73,12 @@ impl UserService {
         let user = self.users.locate_for_home(from, &erasure.token)?;
         let had_user = self.read_newest_record(&user).await?.is_some();
         if had_user {
-            if let Some(seen) = request.fingerprint
-                && seen != self.build_handover(&user, from.domain()).await?.fingerprint
+            if let Some(seen) = &request.fingerprint
+                && *seen != self.build_handover(&user, from.domain()).await?.fingerprint
             {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
             }
-            self.erasures.erase_for_home(&user, &erasure).await?;
+            self.erasures.erase_for_home(&user, &erasure, request.fingerprint.is_some()).await?;
         }
         Ok(RpcReply::exported(&FormerErasureAnswer { had_user }))
     }
@@ -84,8 +88,11 @@ impl UserService {
         user: &LocalUser<'_>,
         new_home: &DomainId,
     ) -> Result<Handover, Failure> {
-        let Some(FormerUser { record, reach }) = self.read_former_user(user).await? else {
-            return Ok(Handover::default());
+        let former = self.read_former_user(user).await?;
+        let erased_ms =
+            read::read_erased_at(user.shard.group.reader(), &user.key)?.map_or(0, |at| at.0);
+        let Some(FormerUser { record, reach }) = former else {
+            return Ok(Handover { erased_ms, ..Handover::default() });
         };
         let signals = self.scan_events(user, |events| events.count_signals()).await?;
         let hash = |parts: &[&[u8]]| {
@@ -98,6 +105,7 @@ impl UserService {
                 URL_SAFE_NO_PAD.encode(hash(&[&at.0.to_le_bytes(), item.as_str().as_bytes()]))
             ),
             item: item.to_string(),
+            blocked_ms: at.0,
             ..Instruction::default()
         };
         let handover = Handover {
@@ -106,6 +114,8 @@ impl UserService {
             sensitive: record.consent.sensitive.to_string(),
             toggle: record.consent.toggle.to_string(),
             asked_ms: record.consent.asked_at.0,
+            answered_ms: record.consent.answered_at.map(|at| at.0).into(),
+            erased_ms,
             blocks: record.blocked_items.iter().map(to_instruction).collect(),
             slices: record.slices.iter().map(DomainId::to_string).collect(),
             has_history: signals > 0 || record.interests != DeclaredInterests::default(),
@@ -119,22 +129,20 @@ impl UserService {
     /// Returns `None` for an unknown user, and for a visitor's slice, which stays where it is.
     async fn read_former_user(&self, user: &LocalUser<'_>) -> Result<Option<FormerUser>, Failure> {
         let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
-        let facts =
-            read::read_request_facts(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
-        let facts = facts.as_ref().map(|facts| self.context.open_local(facts)).transpose()?;
-        let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.home));
+        let facts = record.facts.as_ref();
+        let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));
         // Only a home stores these.
         let has_choices = record.consent != ConsentState::default()
             || record.interests != DeclaredInterests::default();
         let here = self.context.domain();
-        let reach =
-            match law.as_ref().and_then(|law| Some((law.home.domain.as_ref()?, &law.home.reach))) {
-                Some((home, reach)) if home == here => Some(reach.clone()),
-                Some(_) if !has_choices => return Ok(None),
-                _ => self.find_common_reach(here),
-            };
-        let no_pack = || Failure::new(ErrorKind::Unavailable, "no pack of this domain is in force");
-        Ok(Some(FormerUser { record, reach: reach.ok_or_else(no_pack)? }))
+        let is_here = |rules: &JurisdictionRules| rules.domain.as_ref() == Some(here);
+        let reach = match law {
+            Some(law) if is_here(&law.home) => law.home.reach.clone(),
+            Some(law) if is_here(&law.location) && !has_choices => return Ok(None),
+            // Without any pack of this domain, the history goes nowhere.
+            _ => self.find_common_reach(here).unwrap_or(DomainSet::none()),
+        };
+        Ok(Some(FormerUser { record, reach }))
     }
 }
 

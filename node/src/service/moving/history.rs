@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
 use bailiwick_core::time::DAY_MS;
@@ -17,13 +17,13 @@ use prost::Message as _;
 use super::{UserMove, unfinished_move, unreadable_answer};
 use crate::blobs::sha256_of;
 use crate::users::read::EventReader;
-use crate::users::{CommandTime, EventKind, UserEvent, UserRecord};
+use crate::users::{CommandTime, EventKind, UserClaim, UserEvent, UserRecord};
 
 const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";
 const TOO_OLD: &str = "some events are older than the law of the new home keeps them";
-const ERASED_HERE: &str =
-    "some events are from before an erasure at the new home, or a move away from it";
+const ERASED: &str =
+    "some events or interests are from before an erasure, or a move away from the new home";
 const TOO_MANY: &str = "the interests of both homes are too many for one list";
 
 /// The part of a history that came along, and the reasons for the rest.
@@ -34,13 +34,21 @@ pub(super) struct MovedHistory {
 }
 
 impl UserMove<'_> {
-    pub(super) async fn fetch_history(&self, domain: &DomainId) -> Result<MovedHistory, Failure> {
+    /// `chosen_at` is the time of the user's last choice at the former home. Interests have no time of their own.
+    pub(super) async fn fetch_history(
+        &self,
+        domain: &DomainId,
+        chosen_at: UnixMillis,
+    ) -> Result<MovedHistory, Failure> {
         let (mut moved, mut next) = (MovedHistory::default(), Some(Vec::new()));
         let mut logged = None;
         while let Some(after) = next {
             // Each page is decided anew, since the user may withdraw during a long move.
             let record = self.read_record().await?;
-            let stored = self.service.events.facts_at_home(self.caller);
+            let stated = self.caller.facts_at_home(self.service.context.anonymous_service);
+            let known =
+                self.service.users.read_known(&self.user)?.merge(UserClaim::Token(&stated))?;
+            let stored = known.facts.unwrap_or(stated);
             let facts = stored.to_request_facts(&record.consent);
             let decision =
                 decide_with(&self.service.context.resolve_law(&stored.home, &stored.home), &facts);
@@ -61,12 +69,18 @@ impl UserMove<'_> {
             let request = self.build_request(after);
             let page = self.client.ask_domain(domain, RpcMethod::UserHistory, &request).await;
             let page: HistoryPage = page.ok_or_else(|| unfinished_move(domain))?;
-            moved.left_behind.extend(self.add_interests(&page, &record, &decision).await?);
+            let has_interests = [&page.categories, &page.creators, &page.languages]
+                .iter()
+                .any(|own| !own.is_empty());
+            moved.left_behind.extend(match has_interests && Some(chosen_at) < self.erased_at {
+                true => Some(ERASED),
+                false => self.add_interests(&page, &record, &decision).await?,
+            });
             let events = self.select_events(&page, &record, &decision, &mut moved)?;
             let outcome =
                 self.service.events.store_moved_events(self.caller, &events, &decision).await?;
             moved.events += outcome.accepted + outcome.duplicates;
-            moved.left_behind.extend((outcome.erased > 0).then_some(ERASED_HERE));
+            moved.left_behind.extend((outcome.erased > 0).then_some(ERASED));
             next = page.next;
         }
         Ok(moved)
@@ -92,8 +106,9 @@ impl UserMove<'_> {
                 self.service.events.place_event(decision, &event),
                 EventPlacement::Linked(_)
             );
-            let obstacle =
-                (!is_linked).then_some(NOT_LINKED).or((event.at < oldest).then_some(TOO_OLD));
+            let obstacle = ((Some(event.at) <= self.erased_at).then_some(ERASED))
+                .or((!is_linked).then_some(NOT_LINKED))
+                .or((event.at < oldest).then_some(TOO_OLD));
             // The blocks have come already. A dislike that still holds is a rating as well.
             let is_rating = event.kind == EventKind::Dislike
                 && blocked.contains(&event.item)

@@ -4,7 +4,6 @@
 //! A history that can't come along stays until the user decides. The answer can't carry it, since it passes through
 //! the new domain.
 
-mod choices;
 mod erasure;
 mod former_home;
 mod history;
@@ -12,11 +11,12 @@ mod history;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
 use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{Handover, HandoverRequest, SliceErasureRequest};
+use bailiwick_proto::peer::{Handover, HandoverRequest, Instruction, SliceErasureRequest};
+use bailiwick_proto::store::ConsentRow;
 use bailiwick_proto::{v1, validate};
 use futures::future::join_all;
 
@@ -26,7 +26,7 @@ use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::{RemoteDomainClient, UserService};
 use crate::blobs::sha256_of;
-use crate::users::{UserRecord, read};
+use crate::users::{ConsentState, KnownUser, UserClaim, UserRecord, read};
 
 /// A former home may have to read a million events for one answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -41,6 +41,8 @@ struct UserMove<'a> {
     user: LocalUser<'a>,
     client: RemoteDomainClient,
     erase_rest: bool,
+    /// The time of the user's last erasure. Nothing from before it comes along.
+    erased_at: Option<UnixMillis>,
 }
 
 impl UserService {
@@ -52,8 +54,9 @@ impl UserService {
         let user = self.users.require_local_user(caller)?;
         let (domains, not_asked) = self.choose_domains(caller, request)?;
         let client = self.users.remote_domains.with_timeout(CALL_TIMEOUT);
-        let attempt =
-            UserMove { service: self, caller, user, client, erase_rest: request.erase_rest };
+        let erase_rest = request.erase_rest;
+        let mut attempt =
+            UserMove { service: self, caller, user, client, erase_rest, erased_at: None };
         let mut answer = v1::MoveResponse {
             not_asked: not_asked.iter().map(DomainId::to_string).collect(),
             ..v1::MoveResponse::default()
@@ -62,13 +65,14 @@ impl UserService {
         let calls = Vec::from_iter(domains.iter().map(|domain| {
             attempt.client.ask_domain::<Handover>(domain, RpcMethod::UserHandover, &asked)
         }));
-        let mut handovers = Vec::new();
+        let (mut handovers, mut former_homes) = (Vec::new(), Vec::new());
         for (domain, handover) in domains.iter().zip(join_all(calls).await) {
-            match handover {
-                None => answer.unreachable.push(domain.to_string()),
-                Some(handover) if handover.fingerprint.is_empty() => {}
-                Some(handover) => handovers.push((domain, handover)),
-            }
+            let Some(handover) = handover else {
+                answer.unreachable.push(domain.to_string());
+                continue;
+            };
+            former_homes.push(handover_to_known(&handover)?);
+            handovers.extend((!handover.fingerprint.is_empty()).then_some((domain, handover)));
         }
         if handovers.is_empty() && !answer.unreachable.is_empty() {
             let words = format!(
@@ -78,17 +82,21 @@ impl UserService {
             return Err(Failure::new(ErrorKind::Unavailable, words));
         }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
+        attempt.erased_at = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         for (_, handover) in &handovers {
-            attempt.adopt_instructions(handover).await.map_err(mark_half_done)?;
+            attempt.adopt_blocks_and_slices(handover).await.map_err(mark_half_done)?;
         }
         for (domain, handover) in handovers {
             let former = attempt.leave_home(domain, handover).await;
             if !former.as_ref().is_ok_and(|former| former.erased) {
-                self.record_slice(&attempt.user, domain).await.map_err(mark_half_done)?;
+                attempt.leave_rows_behind(domain).await.map_err(mark_half_done)?;
             }
             answer.former_homes.push(former.map_err(mark_half_done)?);
         }
         let consent = attempt.read_record().await.map_err(mark_half_done)?.consent;
+        if self.users.read_known(&attempt.user)?.has_rows {
+            self.users.note_token_of_change(caller, &attempt.user).await;
+        }
         answer.consent = Some(self.consent_to_proto(caller, &attempt.user, &consent, None));
         answer.done =
             answer.unreachable.is_empty() && answer.former_homes.iter().all(|former| former.erased);
@@ -144,6 +152,7 @@ impl UserMove<'_> {
             format: FORMAT,
             token: self.caller.token.clone().unwrap_or_default(),
             after,
+            has_moved: false,
         }
     }
 
@@ -151,22 +160,27 @@ impl UserMove<'_> {
         Ok(self.service.read_newest_record(&self.user).await?.unwrap_or_default())
     }
 
-    async fn adopt_instructions(&self, handover: &Handover) -> Result<(), Failure> {
-        match self.adopt_choices(handover, false).await {
-            // The user has chosen meanwhile, or returns to a domain that has erased them.
-            Err(failure) if failure.kind == ErrorKind::Stale => {
-                self.adopt_choices(handover, true).await?
-            }
-            outcome => outcome?,
-        }
-        if self
-            .service
-            .events
-            .store_foreign_instructions(self.caller, &handover.blocks)
-            .await?
-            .erased
-            > 0
-        {
+    /// Stores the choices of former homes. Returns the time of the user's last erasure in any of them, or here.
+    async fn adopt_choices(
+        &self,
+        former_homes: &[KnownUser],
+    ) -> Result<Option<UnixMillis>, Failure> {
+        let users = &self.service.users;
+        self.user.shard.group.read_barrier(self.service.context.time_limits.write_timeout).await?;
+        // One change for all homes, or a permission would hold until the next home's refusal is stored.
+        let merge = |all: KnownUser, former| all.merge(UserClaim::Arrival(former));
+        let former = former_homes.iter().try_fold(KnownUser::default(), merge)?;
+        let claim = UserClaim::Arrival(&former);
+        Ok(users.merge_choices(&self.user, claim, self.caller.asked_at).await?.erased_at)
+    }
+
+    async fn adopt_blocks_and_slices(&self, handover: &Handover) -> Result<(), Failure> {
+        // An earlier release tells no time.
+        let is_left = |own: &&Instruction| {
+            own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.erased_at
+        };
+        let blocks = Vec::from_iter(handover.blocks.iter().filter(is_left).cloned());
+        if self.service.events.store_foreign_instructions(self.caller, &blocks).await?.erased > 0 {
             return Err(Failure::new(ErrorKind::Stale, "this person was erased during the move"));
         }
         for domain in &handover.slices {
@@ -178,15 +192,12 @@ impl UserMove<'_> {
         Ok(())
     }
 
-    async fn adopt_choices(&self, handover: &Handover, is_asked_now: bool) -> Result<(), Failure> {
-        let merged = choices::merge_choices(handover, &self.read_record().await?.consent);
-        let Some(mut patch) = merged.map_err(unreadable_answer)? else { return Ok(()) };
-        if is_asked_now {
-            patch.asked_at = patch.asked_at.max(self.caller.asked_at);
-        }
-        let (shard, now) = (self.user.shard, self.service.context.now());
-        let build = || shard.builder.put_consent(shard.group.reader(), &self.user.key, patch, now);
-        self.service.users.propose_with_retry(shard, build).await.map(drop)
+    /// Tells a former home that its rows stay behind, and notes that an erasure must reach them.
+    async fn leave_rows_behind(&self, domain: &DomainId) -> Result<(), Failure> {
+        self.service.record_slice(&self.user, domain).await?;
+        let request = HandoverRequest { has_moved: true, ..self.build_request(Vec::new()) };
+        let told = self.client.ask_domain::<Handover>(domain, RpcMethod::UserHandover, &request);
+        told.await.map(drop).ok_or_else(|| unfinished_move(domain))
     }
 
     /// Fetches the history. The former home erases if nothing is left, or if the user gives up the rest.
@@ -198,7 +209,7 @@ impl UserMove<'_> {
         let moved = match (handover.has_history, handover.is_in_reach) {
             (false, _) => MovedHistory::default(),
             (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
-            (true, true) => self.fetch_history(domain).await?,
+            (true, true) => self.fetch_history(domain, UnixMillis(handover.asked_ms)).await?,
         };
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {
@@ -230,6 +241,18 @@ impl UserMove<'_> {
             advice: (!erased).then(|| ADVICE.to_owned()),
         })
     }
+}
+
+fn handover_to_known(handover: &Handover) -> Result<KnownUser, Failure> {
+    let erased_at = Some(UnixMillis(handover.erased_ms)).filter(|at| at.0 > 0);
+    if handover.fingerprint.is_empty() {
+        return Ok(KnownUser { erased_at, ..KnownUser::default() });
+    }
+    let Handover { consent, sensitive, toggle, asked_ms, answered_ms, .. } = handover.clone();
+    let row =
+        ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, ..Default::default() };
+    let choices = ConsentState::from_row(&row).map_err(unreadable_answer)?;
+    Ok(KnownUser { choices, erased_at, ..KnownUser::default() })
 }
 
 /// `unavailable` would promise that nothing was stored.

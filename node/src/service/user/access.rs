@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use bailiwick_auth::check_access;
+use bailiwick_auth::{TokenRefusal, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, Subject};
 use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
@@ -35,6 +36,7 @@ impl From<users::CommandRefusal> for Failure {
 }
 
 /// A user whose rows may be read and changed on this node.
+#[derive(Clone, Copy)]
 pub(in crate::service) struct LocalUser<'a> {
     pub(in crate::service) key: UserKey,
     pub(in crate::service) shard: &'a UserShard,
@@ -73,16 +75,77 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<LocalUser<'_>, Failure> {
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        match &law.home.domain {
-            Some(home) if home == self.context.domain() => {}
-            Some(home) => return Err(wrong_home(home)),
-            None => {
-                self.context.require_policy_lease()?;
-                return Err(no_home_domain());
-            }
+        match self.find_home_domain(caller)? {
+            Some(home) if home == *self.context.domain() => self.locate_user(caller),
+            Some(home) => Err(wrong_home(&home)),
+            None => Err(self.describe_lack_of_domain(caller)),
         }
-        self.locate_user(caller)
+    }
+
+    /// Does the same, and also finds the rows of a user whose home has lost its pack or its host. Such a user can still
+    /// export, refuse and erase.
+    pub(in crate::service) async fn require_stored_user(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<LocalUser<'_>, Failure> {
+        if self.find_home_domain(caller)?.is_some() {
+            return self.require_local_user(caller);
+        }
+        let user = self.locate_user(caller)?;
+        self.ensure_fresh(&user).await?;
+        match users::read::has_traces(user.shard.group.reader(), &user.key)? {
+            true => Ok(user),
+            false => Err(self.describe_lack_of_domain(caller)),
+        }
+    }
+
+    /// Checks that the cluster has the domain that the law names for the caller's home.
+    pub(in crate::service) fn require_known_domain(
+        &self,
+        caller: &VerifiedCaller,
+        law: &ApplicableLaw,
+    ) -> Result<(), Failure> {
+        match &law.home.domain {
+            Some(home) if !self.has_domain(home) => Err(self.describe_lack_of_domain(caller)),
+            _ => Ok(()),
+        }
+    }
+
+    fn has_domain(&self, domain: &DomainId) -> bool {
+        domain == self.context.domain() || self.context.policy.has_domain(domain)
+    }
+
+    /// Returns the domain of the caller's home, if the law names one and the cluster has it.
+    fn find_home_domain(&self, caller: &VerifiedCaller) -> Result<Option<DomainId>, Failure> {
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        match law.home.domain.clone().filter(|home| self.has_domain(home)) {
+            None => self.context.require_policy_lease().map(|()| None),
+            found => Ok(found),
+        }
+    }
+
+    /// The message names the pack, since the code in a token could be as fine as a street.
+    fn describe_lack_of_domain(&self, caller: &VerifiedCaller) -> Failure {
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        let words = match (law.home.resolution.as_pack(), &law.home.domain) {
+            (Some(pack), Some(domain)) => {
+                let (pack, here) = (pack.pack(), self.context.domain());
+                let other_way = match law.home.reach.contains(here) {
+                    true => {
+                        format!(", or host the place with `bailiwick policy draft --host {pack}`")
+                    }
+                    false => format!(", since the pack allows no transfer to {here}"),
+                };
+                format!(
+                    "nothing is kept for {pack}: this cluster lacks its domain {domain}; add that domain{other_way}"
+                )
+            }
+            _ => format!(
+                "no pack names a domain for this home, so nothing is kept in {}",
+                self.context.domain()
+            ),
+        };
+        Failure::new(ErrorKind::Refused, words)
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
@@ -90,9 +153,33 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<LocalUser<'_>, Failure> {
-        let (issuer, subject) = caller.user_identity().ok_or_else(no_home_domain)?;
-        let key = self.shards.user_key(issuer, subject);
-        Ok(LocalUser { key, shard: self.shards.shard_of(&key)? })
+        let token = caller.require_token()?;
+        self.locate_subject(token, token.user_subject())
+    }
+
+    /// Returns the place of a user's rows, unless the stored user lives where the token's issuer may not speak.
+    pub(in crate::service) fn locate_subject(
+        &self,
+        token: &VerifiedToken,
+        subject: &Subject,
+    ) -> Result<LocalUser<'_>, Failure> {
+        let key = self.shards.user_key(&token.issuer, subject);
+        let user = LocalUser { key, shard: self.shards.shard_of(&key)? };
+        if !token.names_only_some_users() {
+            return Ok(user);
+        }
+        let known = self.read_known(&user)?;
+        let is_allowed = match &known.facts {
+            Some(facts) => token.may_speak_for(&facts.home),
+            // Rows of an earlier release may have no home, and so be those of any user of the domain.
+            None if known.has_rows => {
+                let homes =
+                    self.context.policy.list_homes(self.context.domain(), self.context.now());
+                homes.iter().all(|home| token.may_speak_for(home))
+            }
+            None => true,
+        };
+        is_allowed.then_some(user).ok_or_else(|| TokenRefusal::Home.into())
     }
 
     /// Returns the place of a token's user, for a peer of the home that the token names. So a domain that only saw a
@@ -105,8 +192,11 @@ impl UserAccess {
         let caller = self.context.caller_from_token(token)?;
         check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
         self.context.require_policy_lease()?;
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        if from.is_domestic() || law.home.domain.as_ref() != Some(from.domain()) {
+        // The owner of a place that has lost its pack still has its users.
+        let home = self
+            .find_home_domain(&caller)?
+            .or_else(|| self.context.policy.find_owner(caller.home()));
+        if from.is_domestic() || home.as_ref() != Some(from.domain()) {
             let words = "the sender's domain is not this person's home";
             return Err(Failure::new(ErrorKind::Refused, words));
         }
@@ -170,10 +260,6 @@ impl UserAccess {
 
 fn wrong_home(home: &DomainId) -> Failure {
     Failure::new(ErrorKind::Stale, format!("this person's home is domain {home}: ask there"))
-}
-
-fn no_home_domain() -> Failure {
-    Failure::new(ErrorKind::Refused, "no pack names a domain for this home, so nothing is kept")
 }
 
 /// True if a group could not take a command because it lacks a quorum.

@@ -13,6 +13,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::normalize_text;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
+use super::access::LocalUser;
 use crate::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
 use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
 use crate::service::UserAccess;
@@ -173,9 +174,8 @@ impl UserAccess {
         receipt: Option<&str>,
         home: &DomainId,
     ) -> Result<Option<UserContext>, Failure> {
-        let Some((issuer, subject)) = caller.user_identity() else { return Ok(None) };
-        let key = self.shards.user_key(issuer, subject);
-        let shard = self.shards.shard_of(&key)?;
+        let user = self.locate_user(caller)?;
+        let LocalUser { key, shard } = user;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
         if shard.group.ensure_fresh(age_max, within).await.is_err() {
@@ -190,6 +190,9 @@ impl UserAccess {
         }
         let record = shard.read_user(&key)?;
         let open = self.context.open_local(&record)?;
+        if *open != UserRecord::default() {
+            self.note_token(caller, &user, open.facts.as_ref()).await;
+        }
         let mut consent = open.consent.clone();
         if is_planted(Mutant::StaleConsent) && consent.consent != Consent::None {
             consent.consent = Consent::Granted;

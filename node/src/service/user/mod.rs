@@ -1,6 +1,7 @@
 //! The services' way to a user: the shard, the consent and the profile, at home or abroad.
 
 pub(super) mod access;
+mod claims;
 pub(super) mod context;
 pub(super) mod revision_tracker;
 pub(super) mod shards;

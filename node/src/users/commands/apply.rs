@@ -155,8 +155,9 @@ fn record_events(
     let sent = events_sent.len();
     let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
     let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
-    // Events from before the erasure must not create the user again.
-    if remaining.is_empty() && erased > 0 {
+    // Events or facts from before the erasure must not create the user again.
+    let is_late = batch.log_version() >= LogVersion::NINTH && erasure.is_erased_after(asked_at);
+    if remaining.is_empty() && (erased > 0 || is_late) {
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
     // Nor must an undo create a user of whom nothing is stored.
@@ -182,15 +183,24 @@ fn put_consent(
     change: &ConsentChange,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let patch = ConsentPatch::from_change(change)?;
+    let has_times = batch.log_version() >= LogVersion::NINTH;
+    let mut patch = ConsentPatch::from_change(change)?;
+    patch.merged = patch.merged.filter(|_| has_times);
     let at = UsersRowKind::Consent.user_row_key(DEFAULT_TENANT, user);
     let row: Option<ConsentRow> = batch.get_sealed(key, &at)?;
     let before = row.as_ref().map(ConsentState::from_row).transpose();
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
     let before = before.unwrap_or_default();
     let after = before.apply_patch(&patch, batch.log_index(), now)?;
-    if after != before {
-        batch.put_sealed(key, at, &after.to_row())?;
+    let to_row = |state: &ConsentState| match has_times {
+        true => state.to_row(),
+        false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },
+    };
+    if to_row(&after) != to_row(&before) {
+        batch.put_sealed(key, at, &to_row(&after))?;
+    }
+    if after.left_at.is_some() && before.left_at.is_none() {
+        erase::remove_from_counters(batch, user, key, None)?;
     }
     Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
 }

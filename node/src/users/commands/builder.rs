@@ -84,7 +84,7 @@ impl From<UnixMillis> for CommandTime {
 }
 
 /// A user's request to be erased.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct UserErasure {
     /// The hash of the receipt's id.
     pub receipt_hash: [u8; 32],
@@ -92,6 +92,10 @@ pub struct UserErasure {
     pub holder_hash: [u8; 32],
     /// Whether training could use the user's data until now.
     pub is_trainable: bool,
+    /// Whether the user has only moved away.
+    pub is_move: bool,
+    /// The `receipt_hash` of the user's last erasure.
+    pub earlier_receipt: Option<[u8; 32]>,
 }
 
 /// Builds the commands of one group. It reads keys and salts from the local replica.
@@ -130,10 +134,11 @@ impl CommandBuilder {
         reader: &StateReader,
         user: &UserKey,
         patch: ConsentPatch,
-        now: UnixMillis,
+        when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let change = Body::Consent(patch.validate()?.to_change());
-        let when = CommandTime { asked_at: patch.asked_at, proposed_at: now };
+        let (change, mut when) = (Body::Consent(patch.validate()?.to_change()), when.into());
+        // A move brings choices that are older than its request.
+        when.asked_at = when.asked_at.max(patch.asked_at);
         self.build_user_change(reader, user, change, when)
     }
 
@@ -228,6 +233,8 @@ impl CommandBuilder {
             asked_ms: asked_at.0,
             marks: Some(self.cipher.wrap_marks_key(user, &marks)?),
             learnable: erase.is_trainable,
+            is_move: erase.is_move,
+            earlier_receipt: erase.earlier_receipt.map(Vec::from),
         };
         Ok(self.encode_command(Change::Erase(change), now))
     }

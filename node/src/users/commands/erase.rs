@@ -57,7 +57,7 @@ pub(in crate::users) fn apply(
         true => previous,
         false => ErasureRecord::default(),
     };
-    let erasure_epoch = batch.log_index();
+    let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
     let tombstone = PendingTombstone::new(
         batch.cipher,
         &user,
@@ -83,14 +83,36 @@ pub(in crate::users) fn apply(
         target.check_no_later_choice(batch, asked_at)?;
         row.learning = target.training_exposure(batch, change.learnable)?.into();
         row.slices = target.pending_slices(batch)?;
-        target.remove_from_counters(batch, &tombstone)?;
+        remove_from_counters(batch, &user, &target.key, Some(&tombstone))?;
     }
     for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
         batch.delete_prefix(&kind.user_row_key(DEFAULT_TENANT, &user));
     }
-    batch.put_plain(tombstone_key(&user), tombstone.row())?;
+    let mut tombstone = tombstone.row().clone();
+    if batch.log_version() >= LogVersion::NINTH {
+        tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
+        if let Some(receipt) = &change.earlier_receipt {
+            inherit_pending_slices(batch, receipt, &mut row.slices)?;
+        }
+    }
+    batch.put_plain(tombstone_key(&user), &tombstone)?;
     batch.put_plain(receipt, &row)?;
     Ok(CommandOutcome::default())
+}
+
+/// Adds the domains that never confirmed an earlier erasure. Its answer may have been lost, and with it its id.
+fn inherit_pending_slices(
+    batch: &CommandBatch<'_, '_>,
+    earlier_receipt: &[u8],
+    slices: &mut Vec<SliceErasure>,
+) -> Result<(), ApplyError> {
+    let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(earlier_receipt))?;
+    for slice in earlier.into_iter().flat_map(|row| row.slices) {
+        if slice.erased_ms == 0 && slices.iter().all(|own| own.domain != slice.domain) {
+            slices.push(slice);
+        }
+    }
+    Ok(())
 }
 
 /// The user that a command erases, with the key of the user's rows.
@@ -152,54 +174,57 @@ impl ErasureTarget {
         let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
         Ok(row.domains.into_iter().map(pending).collect())
     }
+}
 
-    /// Removes the user from the items' counters, and marks the ids of recent events.
-    fn remove_from_counters(
-        &self,
-        batch: &mut CommandBatch<'_, '_>,
-        tombstone: &PendingTombstone,
-    ) -> Result<(), ApplyError> {
-        let rows =
-            batch.stored_rows(&UsersRowKind::ItemUser.user_row_key(DEFAULT_TENANT, &self.person));
-        let mut item_users: BTreeSet<Vec<u8>> = rows.iter().map(|row| row.key.to_vec()).collect();
-        for (event, counted_day) in self.read_events(batch)? {
-            if let Some(mark) = tombstone.event_mark_key(&event) {
-                batch.put(mark, Vec::new())?;
-            }
-            let is_counted = event.is_positive()
-                && item_users.remove(&item_user_key(&self.person, &self.key, &event));
-            // Rows of earlier builds don't name the day on which they counted. There the oldest event counted,
-            // on its own day.
-            if let Some(day) = counted_day.or_else(|| day_of(event.at)).filter(|_| is_counted) {
-                uncount_user(batch, &event.item, day)?;
-            }
+/// Removes the user from the items' counters. With a tombstone, it also marks the ids of recent events.
+pub(super) fn remove_from_counters(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    tombstone: Option<&PendingTombstone>,
+) -> Result<(), ApplyError> {
+    let prefix = UsersRowKind::ItemUser.user_row_key(DEFAULT_TENANT, user);
+    let mut item_users =
+        BTreeSet::from_iter(batch.stored_rows(&prefix).iter().map(|row| row.key.to_vec()));
+    for (event, counted_day) in read_events(batch, user, key)? {
+        if let Some(mark) = tombstone.and_then(|tombstone| tombstone.event_mark_key(&event)) {
+            batch.put(mark, Vec::new())?;
         }
-        Ok(())
+        let is_counted =
+            event.is_positive() && item_users.remove(&item_user_key(user, key, &event));
+        // Rows of earlier builds don't name the day on which they counted. There the oldest event counted,
+        // on its own day.
+        if let Some(day) = counted_day.or_else(|| day_of(event.at)).filter(|_| is_counted) {
+            uncount_user(batch, &event.item, day)?;
+        }
     }
+    if tombstone.is_none() {
+        batch.delete_prefix(&prefix);
+    }
+    Ok(())
+}
 
-    /// Returns the user's events with the day on which each one counted. Events that name this day come first.
-    /// The oldest events come first among equals.
-    fn read_events(
-        &self,
-        batch: &CommandBatch<'_, '_>,
-    ) -> Result<Vec<(UserEvent, Option<u32>)>, ApplyError> {
-        let mut found = Vec::new();
-        for stored in
-            batch.stored_rows(&UsersRowKind::Event.user_row_key(DEFAULT_TENANT, &self.person))
-        {
-            let opened = batch.cipher.open_row::<EventRow>(&self.key, &stored.key, &stored.value);
-            let Some(row) = skip_damaged(opened)? else { continue };
-            // An event that this build can't parse is erased all the same.
-            if let Ok(event) = UserEvent::from_row(&row) {
-                found.push((event, row.counted_day));
-            }
+/// Returns the user's events with the day on which each one counted. Events that name this day come first.
+/// The oldest events come first among equals.
+fn read_events(
+    batch: &CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+) -> Result<Vec<(UserEvent, Option<u32>)>, ApplyError> {
+    let mut found = Vec::new();
+    for stored in batch.stored_rows(&UsersRowKind::Event.user_row_key(DEFAULT_TENANT, user)) {
+        let opened = batch.cipher.open_row::<EventRow>(key, &stored.key, &stored.value);
+        let Some(row) = skip_damaged(opened)? else { continue };
+        // An event that this build can't parse is erased all the same.
+        if let Ok(event) = UserEvent::from_row(&row) {
+            found.push((event, row.counted_day));
         }
-        found.sort_by(|(a, day_a), (b, day_b)| {
-            let order = |event: &UserEvent, day: &Option<u32>| (day.is_none(), event.at);
-            order(a, day_a).cmp(&order(b, day_b)).then_with(|| a.id.as_str().cmp(b.id.as_str()))
-        });
-        Ok(found)
     }
+    found.sort_by(|(a, day_a), (b, day_b)| {
+        let order = |event: &UserEvent, day: &Option<u32>| (day.is_none(), event.at);
+        order(a, day_a).cmp(&order(b, day_b)).then_with(|| a.id.as_str().cmp(b.id.as_str()))
+    });
+    Ok(found)
 }
 
 /// Skips a damaged row. It is damaged on every replica, so it is no reason to keep the user. A row whose key is

@@ -59,7 +59,7 @@ pub(in crate::users) fn apply(
     command: &LinkedEvents,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    facts::store_facts(batch, user, key, command.facts.as_ref())?;
+    facts::store_facts(batch, user, key, command.facts.as_ref(), now)?;
     let mut outcome = CommandOutcome::default();
     let profile_key = UsersRowKind::Profile.user_row_key(DEFAULT_TENANT, user);
     let mut profile =

@@ -1,8 +1,4 @@
 //! The consent, the personalization switch and the declared interests of a user.
-//!
-//! A change of consent that arrives after a newer one is refused. The edge notes when the user asked, and that
-//! time decides. Without it, a request held up in the network could undo a later choice. Interests have no such
-//! order.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
@@ -14,6 +10,7 @@ use prost::Message as _;
 
 use super::outcome::CommandRefusal;
 use super::schema::{FORMAT, ROW_BYTES_MAX};
+use crate::users::{AnswerMeaning, KnownUser, UserAnswer as _, UserClaim};
 
 /// The current choices of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +28,10 @@ pub struct ConsentState {
     /// The time at which the user asked for the current choices, by the clock of the edge that received the
     /// request.
     pub asked_at: UnixMillis,
+    /// The times at which the user answered for consent, sensitive attributes and the switch; 0 for never.
+    pub answered_at: [UnixMillis; 3],
+    /// The time at which the user moved to another domain. The rows here teach nothing since.
+    pub left_at: Option<UnixMillis>,
 }
 
 impl Default for ConsentState {
@@ -43,17 +44,26 @@ impl Default for ConsentState {
             revision: 0,
             changed_at: UnixMillis(0),
             asked_at: UnixMillis(0),
+            answered_at: [UnixMillis(0); 3],
+            left_at: None,
         }
     }
 }
 
 impl ConsentState {
     /// Reads a row. A value that this version doesn't know is an error, never a guess.
-    pub(in crate::users) fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+    pub(crate) fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+        let (consent, sensitive, toggle): (Consent, SensitiveConsent, PersonalizationToggle) =
+            (row.consent.parse()?, row.sensitive.parse()?, row.toggle.parse()?);
+        // A row from before log version 9 has one time for all its answers.
+        let shared_time = [consent.meaning(), sensitive.meaning(), toggle.meaning()]
+            .map(|meaning| if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
         Ok(Self {
-            consent: row.consent.parse()?,
-            sensitive: row.sensitive.parse()?,
-            toggle: row.toggle.parse()?,
+            consent,
+            sensitive,
+            toggle,
+            answered_at: row.answered_ms[..].try_into().unwrap_or(shared_time).map(UnixMillis),
+            left_at: parse_optional_time(row.left_ms),
             revision: row.revision,
             changed_at: UnixMillis(row.changed_ms),
             asked_at: UnixMillis(row.asked_ms),
@@ -62,6 +72,8 @@ impl ConsentState {
 
     pub(in crate::users) fn to_row(&self) -> ConsentRow {
         ConsentRow {
+            answered_ms: self.answered_at.map(|at| at.0).into(),
+            left_ms: self.left_at.map_or(0, |at| at.0),
             format: FORMAT,
             consent: self.consent.as_str().to_owned(),
             sensitive: self.sensitive.as_str().to_owned(),
@@ -75,9 +87,7 @@ impl ConsentState {
     /// Returns the state after `patch`. A patch that changes nothing keeps the revision.
     ///
     /// # Errors
-    /// [`CommandRefusal`] if the user has made a later choice. A message may be held up, so that the app does
-    /// not know the outcome of a change. That change may arrive after a later one was acknowledged, and must
-    /// not undo it.
+    /// [`CommandRefusal`] if the user has made a later choice.
     pub(in crate::users) fn apply_patch(
         &self,
         patch: &ConsentPatch,
@@ -87,18 +97,28 @@ impl ConsentState {
         // An edge whose clock is ahead must not block later changes at other edges.
         let asked_at =
             if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
-        if asked_at < self.asked_at {
-            return Err(CommandRefusal::superseded());
-        }
-        let after = Self {
-            consent: patch.consent.unwrap_or(self.consent),
-            sensitive: patch.sensitive.unwrap_or(self.sensitive),
-            toggle: patch.toggle.unwrap_or(self.toggle),
-            ..self.clone()
-        };
-        let after = if after == *self { after } else { Self { revision, changed_at, ..after } };
-        Ok(Self { asked_at, ..after })
+        let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
+        let after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
+        let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
+        let is_same = effect(&after) == effect(self);
+        Ok(if is_same { after } else { Self { revision, changed_at, ..after } })
     }
+
+    /// Returns the patch that leads to `merged`, if that differs. The group refuses it after a later choice.
+    #[must_use]
+    pub fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
+        (merged != self).then(|| ConsentPatch {
+            consent: Some(merged.consent),
+            sensitive: Some(merged.sensitive).filter(|new| *new != self.sensitive),
+            toggle: Some(merged.toggle),
+            asked_at: merged.asked_at.max(crate::users::BEFORE_ANY_CHOICE),
+            merged: Some((merged.answered_at, merged.left_at)),
+        })
+    }
+}
+
+fn parse_optional_time(ms: i64) -> Option<UnixMillis> {
+    (ms > 0).then_some(UnixMillis(ms))
 }
 
 /// A change of a user's choices. Absent fields stay as they are.
@@ -113,6 +133,8 @@ pub struct ConsentPatch {
     /// The time at which the user asked, by the clock of the edge that received the request. If it is 0, the
     /// time at which the change is applied counts.
     pub asked_at: UnixMillis,
+    /// The new `answered_at` and `left_at`, if the patch comes from a move or an import.
+    pub merged: Option<([UnixMillis; 3], Option<UnixMillis>)>,
 }
 
 impl ConsentPatch {
@@ -123,6 +145,9 @@ impl ConsentPatch {
             sensitive: change.sensitive.as_deref().map(str::parse).transpose().map_err(bad)?,
             toggle: change.toggle.as_deref().map(str::parse).transpose().map_err(bad)?,
             asked_at: UnixMillis(change.asked_ms),
+            merged: <[i64; 3]>::try_from(&change.answered_ms[..])
+                .ok()
+                .map(|times| (times.map(UnixMillis), change.left_ms.and_then(parse_optional_time))),
         };
         patch.validate()
     }
@@ -133,6 +158,8 @@ impl ConsentPatch {
             sensitive: self.sensitive.map(|word| word.as_str().to_owned()),
             toggle: self.toggle.map(|word| word.as_str().to_owned()),
             asked_ms: self.asked_at.0,
+            answered_ms: self.merged.iter().flat_map(|(times, _)| times.map(|at| at.0)).collect(),
+            left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),
         }
     }
 

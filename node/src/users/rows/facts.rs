@@ -1,6 +1,6 @@
-//! The facts that the app last sent about a user, with events linked to that user.
+//! The facts that the app last sent about a user.
 
-use bailiwick_core::ids::{IdError, Jurisdiction};
+use bailiwick_core::ids::{IdError, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
     Service,
@@ -13,6 +13,7 @@ use super::consent::ConsentState;
 use super::outcome::{ApplyError, CommandRefusal};
 use super::schema::{FORMAT, UsersRowKind};
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::users::{KnownUser, UserClaim};
 
 /// The facts that a decision was based on, without the choices that the user may have changed since.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct StoredRequestFacts {
     pub age_assurance: AgeAssurance,
     /// Whether the global privacy control was sent.
     pub gpc: GlobalPrivacyControl,
+    /// The time at which a token stated the facts; 0 for an import.
+    pub stated_at: UnixMillis,
 }
 
 impl StoredRequestFacts {
@@ -43,6 +46,7 @@ impl StoredRequestFacts {
             age_assurance: (self.age_assurance != AgeAssurance::Declared)
                 .then(|| self.age_assurance.to_string()),
             gpc: self.gpc == GlobalPrivacyControl::Sent,
+            stated_ms: self.stated_at.0,
         }
     }
 
@@ -50,6 +54,9 @@ impl StoredRequestFacts {
     #[must_use]
     pub fn for_log_version(&self, version: LogVersion) -> Self {
         let mut facts = self.clone();
+        if version < LogVersion::NINTH {
+            facts.stated_at = UnixMillis(0);
+        }
         if version < LogVersion::FOURTH {
             if (self.age_band, self.age_assurance) == (AgeBand::Adult, AgeAssurance::None) {
                 facts.age_band = AgeBand::Unknown;
@@ -72,6 +79,7 @@ impl StoredRequestFacts {
         Ok(Self {
             home: Jurisdiction::new(message.home.as_str())?,
             location: Jurisdiction::new(message.location.as_str())?,
+            stated_at: UnixMillis(message.stated_ms),
             service: message.service.parse()?,
             age_band: message.age_band.parse()?,
             age_assurance: message
@@ -101,21 +109,31 @@ impl StoredRequestFacts {
     }
 }
 
-/// Stores the newest facts. If a command brings none, the stored facts stay.
+/// Merges the facts into the stored ones. If a command brings none, the stored facts stay.
 pub(in crate::users) fn store_facts(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
     key: &DataKey,
     facts: Option<&DecisionFacts>,
+    now: UnixMillis,
 ) -> Result<(), ApplyError> {
     let Some(facts) = facts else { return Ok(()) };
-    StoredRequestFacts::from_proto::<CommandRefusal>(facts)?;
+    let parse = StoredRequestFacts::from_proto::<CommandRefusal>;
+    let mut stated = parse(facts)?;
     let at = UsersRowKind::Facts.user_row_key(DEFAULT_TENANT, user);
-    let row = FactsRow { format: FORMAT, facts: Some(facts.clone()) };
-    match batch.get_sealed::<FactsRow>(key, &at)? {
-        Some(stored) if stored == row => Ok(()),
-        _ => batch.put_sealed(key, at, &row),
+    let stored = batch.get_sealed::<FactsRow>(key, &at)?.and_then(|row| row.facts);
+    let facts = if batch.log_version() >= LogVersion::NINTH {
+        stated.stated_at = stated.stated_at.min(now);
+        let known =
+            KnownUser { facts: stored.as_ref().map(parse).transpose()?, ..KnownUser::default() };
+        known.merge(UserClaim::Token(&stated))?.facts.map(|merged| merged.to_proto())
+    } else {
+        Some(DecisionFacts { stated_ms: 0, ..facts.clone() })
+    };
+    if facts == stored {
+        return Ok(());
     }
+    batch.put_sealed(key, at, &FactsRow { format: FORMAT, facts })
 }
 
 impl From<IdError> for CommandRefusal {

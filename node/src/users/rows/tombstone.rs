@@ -48,6 +48,10 @@ impl ErasureRecord {
         Ok(Self { row, marks_key: marks })
     }
 
+    pub(in crate::users) fn row(&self) -> Option<&TombstoneRow> {
+        self.row.as_ref()
+    }
+
     /// Returns the log index of the last erasure, or 0 if there was none. Commands name the epoch they were
     /// built in.
     pub(in crate::users) fn erasure_epoch(&self) -> u64 {
@@ -148,6 +152,7 @@ impl PendingTombstone {
             erased_ms: erased_at.0,
             life: erasure_epoch,
             marks: Some(wrapped),
+            wished_ms: None,
         };
         Ok(Self { row, marks_key: marks })
     }

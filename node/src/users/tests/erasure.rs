@@ -16,7 +16,13 @@ use crate::users::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_
 use crate::users::*;
 
 fn wish(receipt: u8) -> UserErasure {
-    UserErasure { receipt_hash: [receipt; 32], holder_hash: [9; 32], is_trainable: true }
+    UserErasure {
+        receipt_hash: [receipt; 32],
+        holder_hash: [9; 32],
+        is_trainable: true,
+        earlier_receipt: Some([receipt - 1; 32]),
+        is_move: false,
+    }
 }
 
 /// Returns the request of p0 to be erased, as of `now`.
@@ -57,6 +63,22 @@ fn but_for_traces(replica: &UsersReplica) -> Vec<KeyValue> {
         .collect()
 }
 
+#[test]
+fn a_later_erasure_takes_over_the_domains_that_have_not_confirmed() {
+    let (mut replica, user, us) = (UsersReplica::new(), test_user_key("p0"), "us".parse().unwrap());
+    replica
+        .apply(replica.builder.record_slice(&replica.reader(), &user, &us, NOW).unwrap())
+        .unwrap();
+    let erase = |replica: &mut UsersReplica, receipt| {
+        let command = erasing(replica, receipt, NOW);
+        apply(replica, &command).unwrap();
+        read::read_erasure(&replica.reader(), &[receipt; 32]).unwrap().unwrap().slices.len()
+    };
+    assert_eq!([erase(&mut replica, 1), erase(&mut replica, 2)], [1, 1]);
+    replica.apply(replica.builder.record_slice_erasure(&[2; 32], &us, NOW)).unwrap();
+    assert_eq!(erase(&mut replica, 3), 0);
+}
+
 /// Stores every kind of data of a user.
 fn a_whole_life(replica: &mut UsersReplica, who: &str) {
     let reader = replica.reader();
@@ -69,6 +91,7 @@ fn a_whole_life(replica: &mut UsersReplica, who: &str) {
         age_band: bailiwick_core::policy::AgeBand::Adult,
         age_assurance: bailiwick_core::policy::AgeAssurance::Declared,
         gpc: bailiwick_core::policy::GlobalPrivacyControl::Absent,
+        stated_at: NOW,
     };
     let events = [
         test_event("1", "318", "like"),

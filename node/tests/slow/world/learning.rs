@@ -141,7 +141,7 @@ impl TestCluster {
     pub async fn release(&self, name: &str, model: &v1::LearnedModel) -> Result<(), tonic::Status> {
         let message =
             v1::ReleaseModelRequest { model: model.sha256.clone(), by: "search team".into() };
-        self.services(name).training.release(request(self.operator(), message)).await.map(drop)
+        self.services(name).training.release(request(self.operator(name), message)).await.map(drop)
     }
 
     pub async fn start_run(&self, message: v1::StartLearningRequest) {
@@ -161,20 +161,20 @@ impl TestCluster {
         &self,
         message: v1::StartLearningRequest,
     ) -> Result<(), tonic::Status> {
-        let call = request(self.operator(), message);
         let any = self.alive().next().unwrap();
+        let call = request(self.operator(any), message);
         self.services(any).training.start(call).await.map(drop)
     }
 
     pub async fn learning(&self, name: &str) -> v1::LearningStatus {
-        let call = request(self.operator(), v1::LearningStatusRequest {});
+        let call = request(self.operator(name), v1::LearningStatusRequest {});
         self.services(name).training.status(call).await.unwrap().into_inner()
     }
 
     pub async fn roll_back(&self, from: &v1::LearnedModel) -> Result<(), tonic::Status> {
         let from = Some(from.sha256.clone());
-        let call = request(self.operator(), v1::RollBackModelRequest { from });
         let any = self.alive().next().unwrap();
+        let call = request(self.operator(any), v1::RollBackModelRequest { from });
         self.services(any).training.roll_back(call).await.map(drop)
     }
 

@@ -42,7 +42,7 @@ const PACKS: [(&str, &str); 5] = [
     ("US-CA.2026", include_str!("../../../../deploy/policies/US-CA.2026.toml")),
     ("IN.2011", include_str!("../../../../deploy/policies/IN.2011.toml")),
 ];
-const ISSUER: &str = "test";
+pub const ISSUER: &str = "test";
 const AUDIENCE: &str = "bailiwick";
 
 struct Running {
@@ -137,7 +137,7 @@ impl TestCluster {
         }
     }
 
-    fn clock(&self) -> Clock {
+    pub fn clock(&self) -> Clock {
         let ahead = Arc::clone(&self.ahead_ms);
         Arc::new(move || UnixMillis(system_clock().0 + ahead.load(Ordering::Relaxed)))
     }
@@ -276,11 +276,20 @@ impl TestCluster {
     }
 
     pub fn caller(&self, subject: &str, home: &str, scopes: &str) -> edge::Caller {
+        self.caller_of_age(subject, (home, AgeBand::Adult), scopes)
+    }
+
+    pub fn caller_of_age(
+        &self,
+        subject: &str,
+        (home, age_band): (&str, AgeBand),
+        scopes: &str,
+    ) -> edge::Caller {
         let token = NewToken {
             subject: subject.parse().unwrap(),
             home: home.parse().unwrap(),
             azp: "demo".into(),
-            age_band: AgeBand::Adult,
+            age_band,
             scopes: scopes.split(' ').map(|scope| scope.parse().unwrap()).collect(),
             child: None,
             lifetime_s: 3600,
@@ -292,8 +301,9 @@ impl TestCluster {
         }
     }
 
-    fn operator(&self) -> edge::Caller {
-        self.caller("operator", "EU-DE", "items:write cluster:admin")
+    /// Returns an operator of a node's domain.
+    fn operator(&self, node: &str) -> edge::Caller {
+        self.caller("operator", &node[..2].to_uppercase(), "items:write cluster:admin")
     }
 
     /// Uploads items. It retries while the catalog group has no leader, which happens on a busy machine.
@@ -313,7 +323,7 @@ impl TestCluster {
 
     pub async fn delete_item(&self, item: &str) {
         let any = self.alive().next().unwrap();
-        let call = request(self.operator(), v1::DeleteItemRequest { item: item.to_owned() });
+        let call = request(self.operator(any), v1::DeleteItemRequest { item: item.to_owned() });
         self.services(any).items.delete(call).await.unwrap();
     }
 
@@ -349,7 +359,7 @@ impl TestCluster {
 }
 
 /// A request as a router sends it.
-fn request<T>(caller: edge::Caller, message: T) -> Request<T> {
+pub fn request<T>(caller: edge::Caller, message: T) -> Request<T> {
     let mut request = Request::new(message);
     write_caller(request.metadata_mut(), caller);
     request

@@ -22,11 +22,14 @@ pub fn render_drafts(view: &StaffView) -> String {
     let lead = format!(
         "A tightening needs one approver and starts at once. Any other change needs two, and waits {wait}."
     );
-    let claim = SigningForm {
-        action: "claim",
-        button: "Draft the claim",
-        role: Some("author"),
-        ..SigningForm::default()
+    let render_place_form = |action, button, summary: &str| {
+        let form = SigningForm { action, button, role: Some("author"), ..SigningForm::default() };
+        html! { details {
+            summary { (summary) }
+            (form.render_around(html! {
+                label { "Code of the place" input name="place" required; } (render_grounds(true))
+            }))
+        } }
     };
     view.render_page("Drafts", "Drafts", &html! {
         (render_intro(html! { "Nobody changes the law " em { "alone." } }, lead))
@@ -42,12 +45,8 @@ pub fn render_drafts(view: &StaffView) -> String {
                     } }
                     button.button.primary { "Open the editor" }
                 }
-                details {
-                    summary { "Claim a place that no domain owns" }
-                    (claim.render_around(html! {
-                        label { "Code of the place" input name="place" required; } (render_grounds(true))
-                    }))
-                }
+                (render_place_form("claim", "Draft the claim", "Claim a place that no domain owns"))
+                (render_place_form("host", "Draft the hosting", "Host a place whose domain this cluster lacks"))
             })) }
         }
     })

@@ -25,6 +25,7 @@ pub fn render_effect(effect: &v1::DraftEffect) -> String {
                 } " of " (effect.cases) " worked cases change, as of " (effect.as_of)
             }
         }
+        p.muted { "Groups of fewer than " code { "k_min" } " users are left out." }
         @if !effect.incomplete_nodes.is_empty() {
             p.alert { "The counts lack decisions of " (effect.incomplete_nodes.join(", ")) "." }
         }

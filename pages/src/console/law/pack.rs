@@ -52,7 +52,7 @@ pub(super) fn render_head(file: &PackFile, pack_path: &str) -> Markup {
         @if let Some(parent) = file.parent() {
             " The rules of " a href={ (pack_path) (parent) } { (parent) } " hold here too."
         }
-        @if let Some(domain) = file.domain() { " Residents' data live in domain " (domain) "." }
+        @if let Some(domain) = file.domain() { " Residents' data live in domain " (domain) ", unless another hosts the place." }
         @if let Some(day) = file.review_by() { " Review it by " (day) "." }
     }
 }

@@ -60,7 +60,7 @@ impl RouterState {
     ) -> HttpResult {
         let decisions_before = input.query.get_text("decisions_before");
         let request = v1::ExportRequest { page: Some(String::new()), decisions_before };
-        let mut first: v1::ExportResponse = self.forward(admitted, &request).await?;
+        let mut first = self.export(admitted, &request).await?;
         if first.next_page.is_none() && first.events.len() <= EVENTS_PER_CHUNK {
             return to_json_response(&first);
         }

@@ -41,6 +41,7 @@ fn facts(age_band: AgeBand) -> StoredRequestFacts {
         age_band,
         age_assurance: AgeAssurance::Declared,
         gpc: GlobalPrivacyControl::Absent,
+        stated_at: NOW,
     }
 }
 
@@ -205,8 +206,12 @@ fn who_leaves_is_not_the_only_one_missing() {
 }
 
 fn erase(replica: &mut UsersReplica, who: &str, receipt: u8, learnable: bool, at: UnixMillis) {
-    let wish =
-        UserErasure { receipt_hash: [receipt; 32], holder_hash: [0; 32], is_trainable: learnable };
+    let wish = UserErasure {
+        receipt_hash: [receipt; 32],
+        holder_hash: [0; 32],
+        is_trainable: learnable,
+        ..UserErasure::default()
+    };
     let command = replica.builder.erase_user(&test_user_key(who), &wish, at).unwrap();
     replica.apply(command).unwrap();
 }
@@ -351,7 +356,7 @@ fn facts_are_kept_sealed_and_once() {
     assert!(!bytes.windows(5).any(|part| part == b"EU-DE"));
     replica.apply_raw(&bytes);
     let found =
-        crate::users::read::read_request_facts(&replica.reader(), &replica.cipher, &anna).unwrap();
+        crate::users::read::read_known_user(&replica.reader(), &replica.cipher, &anna).unwrap();
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
-    assert_eq!(found.unwrap().into_local(&local_domain).unwrap(), adult);
+    assert_eq!(found.into_local(&local_domain).unwrap().facts, Some(adult));
 }

@@ -1,6 +1,6 @@
 //! The code of a place that a file writes as a code or as a name.
 
-use bailiwick_core::ids::Jurisdiction;
+use crate::ids::Jurisdiction;
 
 use super::{find_country_code, resolve_jurisdiction};
 

@@ -3,7 +3,7 @@
 mod country_names;
 mod written_place;
 
-use bailiwick_core::ids::{IdError, Jurisdiction};
+use crate::ids::{IdError, Jurisdiction};
 
 pub use country_names::find_country_code;
 pub use written_place::place_to_code;

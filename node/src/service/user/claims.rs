@@ -1,0 +1,134 @@
+//! Stores what a claim changes of a user's choices and facts. [`KnownUser::merge`] says what that is.
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl};
+use bailiwick_proto::failure::Failure;
+use bailiwick_raft::types::LogVersion;
+use tokio::time::timeout;
+
+use super::access::LocalUser;
+use crate::service::UserAccess;
+use crate::service::caller::VerifiedCaller;
+use crate::users::{CommandTime, CountingPolicy, KnownUser, StoredRequestFacts, UserClaim, read};
+
+impl UserAccess {
+    /// Returns what this replica knows about a user.
+    pub(in crate::service) fn read_known(
+        &self,
+        user: &LocalUser<'_>,
+    ) -> Result<KnownUser, Failure> {
+        let known =
+            read::read_known_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
+        self.context.open_local(&known).cloned()
+    }
+
+    /// Stores the choices after a claim of a move or an import, and returns all that is known then.
+    pub(in crate::service) async fn merge_choices(
+        &self,
+        user: &LocalUser<'_>,
+        claim: UserClaim<'_>,
+        asked_at: UnixMillis,
+    ) -> Result<KnownUser, Failure> {
+        match self.merge_choices_once(user, claim, asked_at).await {
+            // The user has chosen meanwhile, or was erased.
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+                self.merge_choices_once(user, claim, asked_at).await
+            }
+            merged => merged,
+        }
+    }
+
+    async fn merge_choices_once(
+        &self,
+        user: &LocalUser<'_>,
+        claim: UserClaim<'_>,
+        asked_at: UnixMillis,
+    ) -> Result<KnownUser, Failure> {
+        let (known, shard) = (self.read_known(user)?, user.shard);
+        let merged = known.merge(claim)?;
+        if let Some(patch) = known.choices.derive_patch(&merged.choices) {
+            let when = CommandTime { asked_at, proposed_at: self.context.now() };
+            let build = || shard.builder.put_consent(shard.group.reader(), &user.key, patch, when);
+            let (committed, _) = self.propose_with_retry(shard, build).await?;
+            let timeout = self.context.time_limits.write_timeout;
+            shard.group.wait_applied(committed.log_index, timeout).await?;
+        }
+        Ok(merged)
+    }
+
+    /// Stores facts that came without a linked event. `is_stored` says that the request itself has just made rows. Of an
+    /// unknown user, only a child's token is worth a row: a later import must not make an adult of it.
+    pub(in crate::service) async fn note_facts(
+        &self,
+        user: &LocalUser<'_>,
+        (stated, asked_at): (&StoredRequestFacts, UnixMillis),
+        is_stored: bool,
+    ) -> Result<(), Failure> {
+        let known = self.read_known(user)?;
+        let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
+        if known.merge(UserClaim::Token(stated))? == known
+            || !(is_stored || known.has_rows || is_from_child)
+        {
+            return Ok(());
+        }
+        self.store_facts(user, stated, asked_at).await
+    }
+
+    /// Stores the home, the age and the opt-out signal of a stored user's request without events, if they differ from
+    /// `stored`. Only events lift the signal, since a user's devices differ. If this fails, the next request tries again.
+    pub(in crate::service) async fn note_token(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser<'_>,
+        stored: Option<&StoredRequestFacts>,
+    ) {
+        let mut stated = caller.facts_at_home(self.context.anonymous_service);
+        if let Some(stored) = stored {
+            if stated.age_band == AgeBand::Unknown {
+                (stated.age_band, stated.age_assurance) = (stored.age_band, stored.age_assurance);
+            }
+            if stated.home == stored.home {
+                (stated.location, stated.service) = (stored.location.clone(), stored.service);
+            }
+            if stored.gpc == GlobalPrivacyControl::Sent {
+                stated.gpc = stored.gpc;
+            }
+            if (StoredRequestFacts { stated_at: stored.stated_at, ..stated.clone() }) == *stored {
+                return;
+            }
+        }
+        let noted = self.note_facts(user, (&stated, caller.asked_at), true);
+        if !matches!(timeout(self.context.time_limits.read_timeout, noted).await, Ok(Ok(()))) {
+            tracing::debug!("the facts of a token wait for its next request");
+        }
+    }
+
+    /// Does the same after a request that has changed the user's rows.
+    pub(in crate::service) async fn note_token_of_change(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser<'_>,
+    ) {
+        if let Ok(known) = self.read_known(user) {
+            self.note_token(caller, user, known.facts.as_ref()).await;
+        }
+    }
+
+    async fn store_facts(
+        &self,
+        LocalUser { key, shard }: &LocalUser<'_>,
+        facts: &StoredRequestFacts,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        if shard.group.require_log_version(LogVersion::NINTH).is_err() {
+            return Ok(());
+        }
+        let (reader, counting) = (shard.group.reader(), CountingPolicy::Uncounted);
+        let when = CommandTime { asked_at, proposed_at: self.context.now() };
+        let build =
+            || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);
+        self.propose_with_retry(shard, build).await.map(drop)
+    }
+}

@@ -1,0 +1,345 @@
+//! The rule that merges what is known about a user. Consent, refusal, age and erasure reach a domain by five ways: an
+//! app, a token, the buffer, an import and a move. Each calls [`KnownUser::merge`].
+//!
+//! The user's last word holds. Where the order of two words is unknown, the stricter one does.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{
+    AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle as Toggle,
+    SensitiveConsent as Sensitive,
+};
+
+use super::{CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts};
+
+/// The time of a consent in an import's row. It is older than any choice or erasure of its user.
+pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
+
+/// The choices, facts and erasure of a user, as one domain knows them.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct KnownUser {
+    /// Whether the domain has any rows of the user.
+    pub has_rows: bool,
+    /// Consent and switches.
+    pub choices: ConsentState,
+    /// The home and the age.
+    pub facts: Option<StoredRequestFacts>,
+    /// The time at which the user last asked for an erasure.
+    pub erased_at: Option<UnixMillis>,
+    /// Whether the user's last erasure here came from a move away.
+    pub was_erased_by_move: bool,
+}
+
+/// News about a user.
+#[derive(Debug, Clone, Copy)]
+pub enum UserClaim<'a> {
+    /// A choice in an app.
+    App(&'a ConsentPatch),
+    /// The facts of a token. They may have waited in the buffer.
+    Token(&'a StoredRequestFacts),
+    /// The facts and the consent in the rows of an import.
+    Import(&'a StoredRequestFacts, Consent),
+    /// The knowledge of a former home, when the user moves here.
+    Arrival(&'a KnownUser),
+    /// The time at which the user moved away, and left rows behind.
+    Departure(UnixMillis),
+}
+
+impl KnownUser {
+    /// Returns the knowledge after a claim.
+    ///
+    /// # Errors
+    /// [`CommandRefusal`] for a choice from before the user's last word. An app may not know the outcome of
+    /// a request that was held up, and that request must not undo a later one.
+    pub fn merge(&self, claim: UserClaim<'_>) -> Result<Self, CommandRefusal> {
+        let mut merged = self.clone();
+        match claim {
+            UserClaim::App(patch) => merged.take_choice(patch)?,
+            UserClaim::Token(facts) => merged.take_facts(facts),
+            UserClaim::Import(facts, consent) => merged.take_import(facts, consent),
+            UserClaim::Arrival(former) => merged.take_former_home(former),
+            UserClaim::Departure(at) => merged.end_permissions(at),
+        }
+        Ok(merged)
+    }
+
+    /// Returns whether the user has moved to another domain, and has not come back.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        self.choices.left_at.is_some() || self.was_erased_by_move && !self.has_rows
+    }
+
+    fn take_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
+        let own = &mut self.choices;
+        // The merge of a move brings its own times, which may be older than a departure.
+        let left_at = own.left_at.filter(|_| patch.merged.is_none());
+        if patch.asked_at < own.asked_at || Some(patch.asked_at) < left_at {
+            return Err(CommandRefusal::superseded());
+        }
+        own.asked_at = patch.asked_at;
+        own.consent = patch.consent.unwrap_or(own.consent);
+        own.sensitive = patch.sensitive.unwrap_or(own.sensitive);
+        own.toggle = patch.toggle.unwrap_or(own.toggle);
+        let is_answered =
+            [patch.consent.is_some(), patch.sensitive.is_some(), patch.toggle.is_some()];
+        for (at, _) in own.answered_at.iter_mut().zip(is_answered).filter(|(_, is)| *is) {
+            *at = patch.asked_at;
+        }
+        (own.answered_at, own.left_at) =
+            patch.merged.unwrap_or((own.answered_at, left_at.filter(|_| patch.consent.is_none())));
+        Ok(())
+    }
+
+    fn take_facts(&mut self, stated: &StoredRequestFacts) {
+        let own = self.facts.get_or_insert_with(|| stated.clone());
+        if stated.stated_at < own.stated_at {
+            own.keep_younger_age(stated);
+            if stated.gpc == GlobalPrivacyControl::Sent {
+                own.gpc = stated.gpc;
+            }
+            return;
+        }
+        let mut newer = StoredRequestFacts { stated_at: own.stated_at, ..stated.clone() };
+        // An app that knows no age does not make a child an adult.
+        if newer.age_band == AgeBand::Unknown {
+            newer.keep_younger_age(own);
+        }
+        // A late token could only take a child's age away, so an adult's row stays as it is.
+        if newer != *own || stated.is_minor() {
+            newer.stated_at = stated.stated_at;
+        }
+        *own = newer;
+    }
+
+    /// A row's consent has no time. So it answers only an open question, and its refusal replaces an earlier row's.
+    fn take_import(&mut self, stated: &StoredRequestFacts, consent: Consent) {
+        let facts = self.facts.get_or_insert_with(|| stated.clone());
+        facts.keep_younger_age(stated);
+        if facts.age_band == AgeBand::Unknown && stated.age_band == AgeBand::Adult {
+            (facts.age_band, facts.age_assurance) = (stated.age_band, stated.age_assurance);
+        }
+        let is_new = self.choices == ConsentState::default();
+        let own = &mut self.choices;
+        let [answered_at, ..] = &mut own.answered_at;
+        let is_taken = match consent.meaning() {
+            _ if is_new && self.erased_at.is_some() => false,
+            AnswerMeaning::Open => false,
+            AnswerMeaning::Permits => is_new,
+            AnswerMeaning::Refuses => {
+                own.consent == Consent::None || *answered_at <= BEFORE_ANY_CHOICE
+            }
+        };
+        if is_taken {
+            (own.consent, *answered_at) = (consent, BEFORE_ANY_CHOICE.max(*answered_at));
+            own.asked_at = own.asked_at.max(BEFORE_ANY_CHOICE);
+        }
+    }
+
+    fn take_former_home(&mut self, former: &Self) {
+        self.erased_at = self.erased_at.max(former.erased_at);
+        let (own, other) = (&mut self.choices, &former.choices);
+        let order = AnswerOrder {
+            erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
+            has_chosen_since: own.asked_at > other.asked_at,
+        };
+        let ([consent, sensitive, toggle], [consent_at, sensitive_at, toggle_at]) =
+            (&mut own.answered_at, other.answered_at);
+        order.merge((&mut own.consent, consent), (other.consent, consent_at));
+        order.merge((&mut own.sensitive, sensitive), (other.sensitive, sensitive_at));
+        order.merge((&mut own.toggle, toggle), (other.toggle, toggle_at));
+        own.asked_at = own.answered_at.into_iter().fold(own.asked_at, UnixMillis::max);
+        own.left_at = None;
+    }
+
+    /// A withdrawal at the new home does not get here, so no permission may stay.
+    fn end_permissions(&mut self, at: UnixMillis) {
+        let own = &mut self.choices;
+        own.consent = own.consent.without_permission();
+        own.sensitive = own.sensitive.without_permission();
+        own.toggle = own.toggle.without_permission();
+        own.left_at.get_or_insert(at);
+    }
+}
+
+impl StoredRequestFacts {
+    /// Returns whether the age is known, and below 18.
+    #[must_use]
+    pub fn is_minor(&self) -> bool {
+        !matches!(self.age_band, AgeBand::Adult | AgeBand::Unknown)
+    }
+
+    fn keep_younger_age(&mut self, other: &Self) {
+        let is_younger = other.age_band.lower_bound() < self.age_band.lower_bound();
+        if other.is_minor() && (is_younger || !self.is_minor()) {
+            (self.age_band, self.age_assurance) = (other.age_band, other.age_assurance);
+        }
+    }
+}
+
+/// The meaning of an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AnswerMeaning {
+    /// The user has not decided.
+    Open,
+    /// The user allows more than the law does by itself.
+    Permits,
+    /// The user objects.
+    Refuses,
+}
+
+/// The answer to one of the three questions that a user is asked.
+pub trait UserAnswer: Copy {
+    /// The value of an open question.
+    const OPEN: Self;
+
+    /// Returns the meaning.
+    fn meaning(self) -> AnswerMeaning;
+
+    /// Returns the answer, or an open one instead of a permission.
+    #[must_use]
+    fn without_permission(self) -> Self {
+        if self.meaning() == AnswerMeaning::Permits { Self::OPEN } else { self }
+    }
+}
+
+impl UserAnswer for Consent {
+    const OPEN: Self = Self::None;
+
+    fn meaning(self) -> AnswerMeaning {
+        match self {
+            Self::None => AnswerMeaning::Open,
+            Self::Granted | Self::Parental => AnswerMeaning::Permits,
+            Self::Refused | Self::Withdrawn => AnswerMeaning::Refuses,
+        }
+    }
+}
+
+impl UserAnswer for Sensitive {
+    const OPEN: Self = Self::Unset;
+
+    fn meaning(self) -> AnswerMeaning {
+        match self {
+            Self::NotApplicable | Self::Unset => AnswerMeaning::Open,
+            Self::Yes => AnswerMeaning::Permits,
+            Self::No => AnswerMeaning::Refuses,
+        }
+    }
+}
+
+impl UserAnswer for Toggle {
+    const OPEN: Self = Self::Unset;
+
+    fn meaning(self) -> AnswerMeaning {
+        match self {
+            Self::Unset => AnswerMeaning::Open,
+            Self::On => AnswerMeaning::Permits,
+            Self::Off => AnswerMeaning::Refuses,
+        }
+    }
+}
+
+/// The facts that order an answer at a former home and one at the new home.
+struct AnswerOrder {
+    erased_at: UnixMillis,
+    /// Whether the user's last choice of any kind was made at the new home.
+    has_chosen_since: bool,
+}
+
+impl AnswerOrder {
+    /// A refusal comes along unless the user has permitted since. A permission only answers an open question. An
+    /// erasure ends all earlier permissions, and no refusal.
+    fn merge<T: UserAnswer>(
+        &self,
+        (own, own_at): (&mut T, &mut UnixMillis),
+        (former, former_at): (T, UnixMillis),
+    ) {
+        let is_taken = match (own.meaning(), former.meaning()) {
+            (AnswerMeaning::Open, AnswerMeaning::Refuses) => true,
+            (_, AnswerMeaning::Refuses) => former_at >= *own_at,
+            (AnswerMeaning::Open, AnswerMeaning::Permits) => {
+                former_at >= *own_at && !self.has_chosen_since
+            }
+            (AnswerMeaning::Permits, _) | (AnswerMeaning::Open, AnswerMeaning::Open) => {
+                former_at > *own_at
+            }
+            _ => false,
+        };
+        if is_taken {
+            let is_open = former.meaning() == AnswerMeaning::Open;
+            (*own, *own_at) = (if is_open { T::OPEN } else { former }, former_at.max(*own_at));
+        }
+        if *own_at < self.erased_at && own.meaning() != AnswerMeaning::Refuses {
+            (*own, *own_at) = (own.without_permission(), self.erased_at);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bailiwick_core::policy::{AgeAssurance, Service};
+
+    use super::*;
+
+    fn choose(known: &KnownUser, consent: &str, at: i64) -> KnownUser {
+        let consent = Some(consent.parse().unwrap());
+        let patch = ConsentPatch { consent, asked_at: UnixMillis(at), ..ConsentPatch::default() };
+        known.merge(UserClaim::App(&patch)).unwrap()
+    }
+
+    fn state_age(age: &str, at: i64) -> StoredRequestFacts {
+        StoredRequestFacts {
+            home: "EU-DE".parse().unwrap(),
+            location: "EU-DE".parse().unwrap(),
+            service: Service::General,
+            age_band: age.parse().unwrap(),
+            age_assurance: AgeAssurance::Declared,
+            gpc: GlobalPrivacyControl::Absent,
+            stated_at: UnixMillis(at),
+        }
+    }
+
+    #[test]
+    fn only_a_later_answer_of_the_user_replaces_a_refusal() {
+        for (old, asked_ms, new, erased_ms, expected) in [
+            ("refused", 1, "none", None, "refused"),
+            ("withdrawn", 9, "granted", None, "withdrawn"),
+            ("refused", 1, "granted", None, "granted"),
+            ("granted", 9, "refused", None, "refused"),
+            ("none", 9, "refused", None, "refused"),
+            ("none", 9, "granted", None, "none"),
+            ("granted", 9, "none", None, "granted"),
+            ("granted", 1, "none", None, "none"),
+            ("granted", 9, "none", Some(10), "none"),
+            ("granted", 9, "none", Some(8), "granted"),
+            ("refused", 9, "none", Some(10), "refused"),
+        ] {
+            let former = choose(&KnownUser::default(), old, asked_ms);
+            let erased = KnownUser { erased_at: erased_ms.map(UnixMillis), ..Default::default() };
+            // A move first joins all former homes.
+            let former = KnownUser::default().merge(UserClaim::Arrival(&former)).unwrap();
+            let merged = choose(&erased, new, 5).merge(UserClaim::Arrival(&former)).unwrap();
+            assert_eq!(merged.choices.consent.to_string(), expected, "{old} {new} {erased_ms:?}");
+        }
+    }
+
+    #[test]
+    fn an_answer_to_another_question_does_not_renew_a_consent() {
+        let toggle = Some(Toggle::On);
+        let switch = ConsentPatch { toggle, asked_at: UnixMillis(9), ..ConsentPatch::default() };
+        let here = choose(&KnownUser::default(), "granted", 2).merge(UserClaim::App(&switch));
+        let former = choose(&KnownUser::default(), "withdrawn", 5);
+        let merged = here.unwrap().merge(UserClaim::Arrival(&former)).unwrap().choices;
+        assert_eq!((merged.consent, merged.toggle), (Consent::Withdrawn, Toggle::On));
+    }
+
+    #[test]
+    fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
+        let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+        let age_after = |claim| child.merge(claim).unwrap().facts.unwrap().age_band.to_string();
+        let [late, silent, later] = [("18+", 4), ("unknown", 6), ("18+", 6)];
+        let [late, silent, later] = [late, silent, later].map(|(age, at)| state_age(age, at));
+        assert_eq!(age_after(UserClaim::Token(&late)), "13");
+        assert_eq!(age_after(UserClaim::Token(&silent)), "13");
+        assert_eq!(age_after(UserClaim::Import(&later, Consent::Granted)), "13");
+        assert_eq!(age_after(UserClaim::Token(&later)), "18+");
+    }
+}

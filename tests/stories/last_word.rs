@@ -1,0 +1,143 @@
+//! A user's last word holds, whichever way and home it came by. And a token opens only its own domain.
+
+use bailiwick_client::dev::TokenArgs;
+use bailiwick_client::{ApiClient, parse_response};
+use bailiwick_core::policy::AgeBand;
+use bailiwick_proto::v1;
+use bailiwick_tests::catalog::item_id;
+use bailiwick_tests::person::{TestUser, recommend_request};
+use bytes::Bytes;
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::cluster;
+use crate::erasure::{erase, held_in, move_home, send, settle};
+
+async fn staff_client(home: &str, scope: &str, at: &str) -> ApiClient {
+    let cluster = cluster().await;
+    let args = TokenArgs { scope: scope.into(), ..cluster.token_args("staff", home) };
+    cluster.anonymous_client(at).with_token(&cluster.mint_token(&args)).unwrap()
+}
+
+/// Imports views. Each row is a person, an age and a consent.
+async fn import(home: &str, at: &str, rows: &[(&str, &str, &str)]) -> v1::ImportEventsResponse {
+    let to_row = |(number, (person, age, consent)): (usize, &(&str, &str, &str))| {
+        let id = format!("{number}-{age}-{consent}");
+        json!({"person": person, "age_band": age, "consent": consent, "id": id, "item": "a", "kind": "view"})
+    };
+    let body = Value::from_iter(rows.iter().enumerate().map(to_row)).to_string();
+    let client = staff_client(home, "import", at).await;
+    parse_response(&client.send(Method::POST, "/v1/import/events", body.into()).await.unwrap())
+        .unwrap()
+}
+
+#[tokio::test]
+async fn a_move_brings_back_nothing_that_was_erased() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "EU-DE"].map(|home| TestUser::new(cluster, "tara", home));
+    settle(&old, json!({"consent": "granted", "sensitive": "yes", "toggle": "on"})).await;
+    new.set_consent(json!({"consent": "withdrawn"})).await;
+    erase(&new).await;
+    let v1::Consent { sensitive, toggle, .. } = move_home(&new, json!({})).await.consent.unwrap();
+    assert_eq!([held_in(&new, "eu").await, sensitive, toggle], ["none", "unset", "unset"]);
+}
+
+#[tokio::test]
+async fn rows_that_stay_behind_keep_no_consent_until_their_user_returns() {
+    let cluster = cluster().await;
+    let [old, new] = ["EU-DE", "US-TX"].map(|home| TestUser::new(cluster, "uwe", home));
+    settle(&old, json!({"consent": "granted"})).await;
+    for _ in 0..2 {
+        move_home(&new, json!({})).await;
+        assert_eq!(
+            [held_in(&new, "eu").await, held_in(&new, "us").await],
+            ["none a b noir", "granted b"]
+        );
+    }
+    assert_eq!(import("EU-DE", "eu", &[("uwe", "18+", "granted")]).await.left_out[0].count, 1);
+    assert_eq!(move_home(&old, json!({})).await.consent.unwrap().consent, "granted");
+}
+
+#[tokio::test]
+async fn a_corrected_age_is_stored_by_any_request() {
+    let adult = TestUser::new(cluster().await, "wim", "EU-DE");
+    settle(&adult, json!({"consent": "granted"})).await;
+    let stored_age = || async { adult.export().await.unwrap().facts.unwrap().age_band };
+    adult.clone().with_age(AgeBand::Fourteen).recommend("eu", &recommend_request(1)).await;
+    assert_eq!(stored_age().await, "14");
+    assert_eq!(import("EU-DE", "eu", &[("wim", "13", "granted")]).await.linked, 0);
+    assert_eq!(stored_age().await, "13");
+    let child = TestUser::new(cluster().await, "xenia", "EU-DE").with_age(AgeBand::Twelve);
+    child.send_event("1", "view", "a").await;
+    assert_eq!(import("EU-DE", "eu", &[("xenia", "18+", "granted")]).await.linked, 0);
+}
+
+#[tokio::test]
+async fn a_row_that_refuses_is_never_linked() {
+    let [texan, german] = [("yves", "US-TX"), ("zora", "EU-DE")];
+    let cluster = cluster().await;
+    let [yves, zora] = [texan, german].map(|(name, home)| TestUser::new(cluster, name, home));
+    yves.set_consent(json!({"sensitive": "no"})).await;
+    assert_eq!(import("US-TX", "us", &[("yves", "18+", "refused")]).await.linked, 0);
+    assert_eq!(held_in(&yves, "us").await, "refused");
+    zora.set_consent(json!({"consent": "granted"})).await;
+    let report = import("EU-DE", "eu", &[("zora", "18+", "withdrawn")]).await;
+    assert_eq!((report.linked, report.conflicts), (0, 1));
+    // The two rows of one person stand on both sides of the end of a batch.
+    let mut rows = vec![("filler", "15", "none"); 999];
+    rows.extend([("last", "18+", "granted"), ("last", "13", "withdrawn")]);
+    assert_eq!(import("EU-DE", "eu", &rows).await.linked, 0);
+    let counted = TestUser::new(cluster, "filler", "EU-DE").export().await.unwrap();
+    assert_eq!((counted.decisions, counted.facts), (vec![], None));
+}
+
+#[tokio::test]
+async fn a_time_that_can_t_be_true_counts_as_that_of_arrival() {
+    let cluster = cluster().await;
+    let times =
+        [("", "0001-01-01T00:00:00Z"), ("", "1970-01-01T00:00:00Z"), ("2099-01-01T00:00:00Z", "")];
+    for (number, (liked, disliked)) in times.into_iter().enumerate() {
+        let user = TestUser::new(cluster, &format!("clock-{number}"), "US-CA");
+        send(&user, json!([{"id": "1", "kind": "like", "item": item_id("noir", 3), "at": liked}]))
+            .await;
+        send(
+            &user,
+            json!([{"id": "2", "kind": "dislike", "item": item_id("noir", 3), "at": disliked}]),
+        )
+        .await;
+        let events = user.export().await.unwrap().events;
+        assert_eq!(Vec::from_iter(events.iter().map(|event| &*event.kind)), ["like", "dislike"]);
+    }
+}
+
+#[tokio::test]
+async fn a_place_without_its_domain_is_hosted_or_told_so() {
+    let cluster = cluster().await;
+    let grant = Bytes::from(json!({"consent": "granted"}).to_string());
+    let view = json!([{"id": "1", "kind": "view", "item": "a"}]);
+    for home in ["GB", "CH"] {
+        let user = TestUser::new(cluster, &format!("hosted-{home}"), home);
+        let put = user.client_at("eu").send(Method::PUT, "/v1/me/consent", grant.clone()).await;
+        assert_eq!(put.unwrap().status, 200);
+        let sent: v1::RecordEventsResponse =
+            parse_response(&user.send_events("eu", &view).await.unwrap()).unwrap();
+        assert_eq!(sent.stored, "linked@eu");
+    }
+    let user = TestUser::new(cluster, "unhosted", "BR");
+    let put = user.client_at("eu").send(Method::PUT, "/v1/me/consent?_=17", grant).await.unwrap();
+    for answer in [put, user.send_events("eu", &view).await.unwrap()] {
+        let text = String::from_utf8_lossy(&answer.body);
+        assert!(answer.status == 403 && text.contains("--host BR"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn staff_act_only_in_the_domain_of_their_home() {
+    for path in ["/v1/cluster", "/v1/learning", "/v1/policies/status"] {
+        for (home, expected) in [("EU-FR", 200), ("US-CA", 403)] {
+            let client = staff_client(home, "cluster:admin policy:read", "eu").await;
+            let answer = client.send(Method::GET, path, Bytes::new()).await.unwrap();
+            assert_eq!(answer.status, expected, "{path} {home}");
+        }
+    }
+}
