@@ -98,6 +98,9 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::BelieveSender | Mutant::BelieveLeader | Mutant::BelieveSnapshot => {
             (Scenario::Authority, OWN_DOMAIN_ONLY)
         }
+        Mutant::RewriteLosesEntries => (Scenario::Power, "comes to its end"),
+        Mutant::ConvertLosesEvents => (Scenario::Upgrade, "acknowledged survives"),
+        Mutant::ExpireEarly => (Scenario::Calm, "acknowledged survives"),
         Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),
         Mutant::LeadWhileDrained
         | Mutant::KeepRemoved

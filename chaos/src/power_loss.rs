@@ -21,9 +21,12 @@ use crate::workload::{Workload, grant_consent, user_names};
 use crate::write_history::WriteHistory;
 use crate::{ChaosError, invariants};
 
-/// Snapshots, purges and new log segments are frequent, so that power cuts hit them.
-const SETTINGS: [(&str, &str); 2] =
-    [("BAILIWICK_NODE_SNAPSHOT_EVERY", "200"), ("BAILIWICK_NODE_LOG_SEGMENT_BYTES", "262144")];
+/// Snapshots, purges, new log segments and rewrites are frequent, so that power cuts hit them.
+const SETTINGS: [(&str, &str); 3] = [
+    ("BAILIWICK_NODE_SNAPSHOT_EVERY", "200"),
+    ("BAILIWICK_NODE_LOG_SEGMENT_BYTES", "262144"),
+    ("BAILIWICK_NODE_STORAGE__REWRITE_HOURS", "0.0005"),
+];
 /// The time of writing before a power cut, in milliseconds. Before every second cut, no user writes.
 const CUT_AFTER_MS: std::ops::Range<u64> = 100..2500;
 const USER_COUNT: usize = 6;

@@ -32,6 +32,10 @@ enum CliCommand {
     Cluster(cluster::ClusterArgs),
     /// Say in words how the cluster is. The same as `cluster status`.
     Status(cluster::StatusArgs),
+    /// Make, list and verify the backup of a domain.
+    Backup(cluster::BackupArgs),
+    /// Fill an empty node from its domain's backup.
+    Restore(cluster::RestoreArgs),
     /// Make this machine a node or a router, with the line of `cluster invite`, and serve.
     Join(machine::JoinArgs),
     /// Check the settings, files, names and disk of this machine's node or router.
@@ -70,6 +74,8 @@ pub fn main() -> ExitCode {
         CliCommand::Pki(command) => block_on(pki::run(command)),
         CliCommand::Cluster(args) => block_on(args.run()),
         CliCommand::Status(args) => block_on(args.run()),
+        CliCommand::Backup(args) => block_on(args.run()),
+        CliCommand::Restore(args) => block_on(args.run()),
         CliCommand::Join(args) => block_on(args.run()),
         CliCommand::Doctor(args) => block_on(args.run()),
         CliCommand::Config(args) => result_to_exit_code(args.run()),

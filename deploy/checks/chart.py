@@ -22,13 +22,18 @@ TWO_REGIONS = {
         },
     ],
     "identity": {"storageClass": "encrypted"},
-    "node": {"filesSecret": "vault", "shareMachines": True},
+    "node": {
+        "filesSecret": "vault",
+        "shareMachines": True,
+        "backup": {"place": "s3://a/b", "credentialsSecret": "bucket"},
+    },
     "router": {"filesSecret": "console", "service": {"type": "LoadBalancer"}},
     "networkPolicy": {"monitoring": [], "operators": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]},
     "monitoring": {"serviceMonitor": True, "rules": (DEPLOY / "monitoring/alerts.yml").read_text()},
 }
 BAD_VALUES: list[dict[str, Any]] = [
     {"domain": "EU"},
+    {"node": {"backup": {"place": "/a/folder"}}},
     {"regions": []},
     {"regions": [{"name": "eu-west", "nodes": 0, "routers": 1, "location": "EU-DE"}]},
     {"replicas": 3},

@@ -34,6 +34,13 @@ node:
   data: {size: 20Gi, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
+  # See docs/backup.md. The bucket must lie where the domain's data may.
+  backup:
+    # Example: s3://shop-backups-eu/bailiwick
+    place: ""
+    days: 7
+    # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, for other providers, AWS_ENDPOINT.
+    credentialsSecret: ""
   # Settings as variables. Example: {BAILIWICK_NODE_LEARNING__EVERY_HOURS: "24"}
   env: {BAILIWICK_LOG_FORMAT: json}
   # A Secret whose keys become files in /run/secrets/files/, for example Vault's token.
@@ -68,7 +75,7 @@ networkPolicy:
   monitoring:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
-  # Further egress rules. Narrow the default to your login provider, and add your trace collector.
+  # Further egress rules. Narrow the default to your login provider and your bucket, and add your trace collector.
   egress:
     - ports: [{port: 443, protocol: TCP}]
 

@@ -188,6 +188,54 @@ tests:
         eval_time: 4m
         exp_samples:
           - {labels: '{instance="bad"}', value: 1}
+  - name: BailiwickBackupLate
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_backup_age_seconds{instance="bad"}', values: 700x90}
+      - {series: 'bailiwick_backup_age_seconds{instance="good"}', values: 40x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickBackupLate", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickBackupLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickRewriteLate
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_rewrite_age_seconds{instance="bad"}', values: 200000x90}
+      - {series: 'bailiwick_rewrite_age_seconds{instance="good"}', values: 90000x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickRewriteLate", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickRewriteLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickErasureLate
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_late_erasures{instance="bad"}', values: 2x90}
+      - {series: 'bailiwick_late_erasures{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickErasureLate", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickErasureLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickUnreadableUsers
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_unreadable_users{instance="bad"}', values: 1x90}
+      - {series: 'bailiwick_unreadable_users{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickUnreadableUsers", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickUnreadableUsers, eval_time: 4m, exp_alerts: []}
   - name: BailiwickSlowLogSync
     interval: 1m
     input_series:

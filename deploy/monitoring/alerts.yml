@@ -113,6 +113,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not write a snapshot of {{ $labels.group }}"
           runbook: docs/runbook.md#bailiwicksnapshotdeclined
+      - alert: BailiwickBackupLate
+        expr: bailiwick_backup_age_seconds > 600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup that {{ $labels.instance }} sees is over 10 minutes old"
+          runbook: docs/runbook.md#bailiwickbackuplate
+      - alert: BailiwickRewriteLate
+        expr: bailiwick_rewrite_age_seconds > 2 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not rewritten its files for 2 days"
+          runbook: docs/runbook.md#bailiwickrewritelate
+      - alert: BailiwickErasureLate
+        expr: bailiwick_late_erasures > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} erasures near or pass their legal deadline"
+          runbook: docs/runbook.md#bailiwickerasurelate
+      - alert: BailiwickUnreadableUsers
+        expr: bailiwick_unreadable_users > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} can't read the rows of {{ $value }} users"
+          runbook: docs/runbook.md#bailiwickunreadableusers
       - alert: BailiwickSlowLogSync
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(bailiwick_log_sync_seconds_bucket[5m]))) > 0.25
         for: 10m

@@ -156,7 +156,9 @@ impl Ledger {
             Content::Settings(settings) => {
                 self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
             }
-            Content::Node(node) => self.registry.put_node(NodeRecord::from_proto(&node)?),
+            Content::Node(node) => {
+                self.registry.put_node(NodeRecord::from_proto(&node)?, origin.at)
+            }
             Content::Machine(change) => self.record_machine_change(&origin, change)?,
             Content::PackFile(pack) => {
                 self.record_pack_file(domain, parse_pack(&pack.source).ok()?)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_core::ids::{DomainId, NodeId, NodeName};
+use bailiwick_core::ids::{DomainId, NodeId, NodeName, UnixMillis};
 use bailiwick_proto::edge::Revocation;
 use bailiwick_proto::store::machine_change::Change;
 use bailiwick_proto::store::{MachineChange, NamedKey};
@@ -110,7 +110,7 @@ impl Ledger {
             Change::Resume(name) => drop(records.draining.remove(&node(&name)?)),
             Change::Remove(name) => {
                 records.draining.remove(&node(&name)?);
-                self.registry.remove_node(&node(&name)?);
+                self.registry.remove_node(&node(&name)?, origin.at);
             }
             Change::RevokeName(name) => {
                 // With the key and the used invitation, a thief could otherwise ask for a newer certificate.
@@ -154,6 +154,17 @@ impl Ledger {
     pub fn retired_ids(&self, node: &NodeId) -> impl Iterator<Item = u64> {
         let former = self.registry.former_ids.iter();
         former.filter(move |(_, holder)| *holder == node).map(|(id, _)| *id)
+    }
+
+    /// Returns the Raft ids that were retired after `since`, with their nodes.
+    pub fn list_retired_since(&self, since: UnixMillis) -> impl Iterator<Item = (u64, &NodeId)> {
+        let is_recent =
+            move |id: &u64| self.registry.retired_at.get(id).is_some_and(|at| *at > since);
+        self.registry
+            .former_ids
+            .iter()
+            .filter(move |(id, _)| is_recent(id))
+            .map(|(id, node)| (*id, node))
     }
 
     /// Returns the revocations of all domains.

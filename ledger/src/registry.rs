@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_core::ids::{DomainId, NodeId};
+use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::store::{PutDomain, RegisterNode};
@@ -96,6 +96,8 @@ pub(crate) struct NodeRegistry {
     pub(crate) domains: BTreeMap<DomainId, DomainRecord>,
     /// The ids that nodes had before they were wiped. A group may still count their votes.
     pub(crate) former_ids: BTreeMap<u64, NodeId>,
+    /// The time at which a statement made each of these ids a former one.
+    pub(crate) retired_at: BTreeMap<u64, UnixMillis>,
     /// The ids of removed nodes. Their data directories never return.
     removed_ids: BTreeSet<u64>,
 }
@@ -124,15 +126,17 @@ impl NodeRegistry {
         }
     }
 
-    pub(crate) fn put_node(&mut self, record: NodeRecord) {
+    pub(crate) fn put_node(&mut self, record: NodeRecord, at: UnixMillis) {
         let raft_id = record.raft_id;
         if let Some(before) = self.nodes.insert(record.site.node_id(), record) {
             self.former_ids.insert(before.raft_id, before.site.node_id());
+            self.retired_at.insert(before.raft_id, at);
         }
         self.former_ids.remove(&raft_id);
     }
 
-    pub(crate) fn remove_node(&mut self, node: &NodeId) {
+    pub(crate) fn remove_node(&mut self, node: &NodeId, at: UnixMillis) {
+        self.retired_at.extend(self.nodes.get(node).map(|last| (last.raft_id, at)));
         self.former_ids.extend(self.nodes.remove(node).map(|last| (last.raft_id, node.clone())));
         let ids = self.former_ids.iter().filter(|(_, holder)| *holder == node);
         self.removed_ids.extend(ids.map(|(id, _)| *id));

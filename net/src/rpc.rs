@@ -112,6 +112,10 @@ rpc_methods! {
     ModelCard = 277, "model_card";
     /// Fetches the lists of the domain from the node that builds them.
     DomainLists = 278, "domain_lists";
+    /// Fetches the decision log of a node that leaves.
+    DecisionFiles = 279, "decision_files";
+    /// Asks whether the files of a domain still hold a slice that it has erased.
+    SliceFiles = 280, "slice_files";
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

@@ -3,13 +3,14 @@
 mod cluster;
 mod learning;
 mod ranking;
+mod storage;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use bailiwick_auth::{RawTokens, TokenSettings};
 use bailiwick_base::config_file::read_config_file;
-use bailiwick_core::ids::NodeName;
+use bailiwick_core::ids::{DomainId, GroupId, NodeName};
 use bailiwick_core::policy::Service;
 use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_proto::address::HostAddress;
@@ -20,6 +21,7 @@ use serde::Deserialize;
 pub use self::cluster::{ClusterSettings, RawCluster};
 pub use self::learning::RawLearning;
 pub use self::ranking::{RankingConfig, RawRanking};
+pub use self::storage::{RawStorage, StorageSettings};
 use crate::cluster::SeedPeer;
 use crate::crypto::{KeyFolder, VaultTransit};
 use crate::learning::LearningSettings;
@@ -71,7 +73,7 @@ pub struct RawConfig {
     pub edge: Option<String>,
     /// The tokens that count. Give all nodes and routers the same table, since each checks tokens itself.
     pub tokens: RawTokens,
-    /// The page cache of the applied state, in bytes. The system caches the files too, so a small one suffices.
+    /// The page cache of each group's changed rows, in bytes. The system caches the files too, so a small one suffices.
     #[schemars(extend("default" = StoreOptions::default().cache_bytes))]
     pub state_cache_bytes: Option<u64>,
     /// The log entries between two snapshots of a group, at least 10. Fewer shorten a start and cost more writes.
@@ -83,6 +85,9 @@ pub struct RawConfig {
     /// The settings for founding, voters, certificates and upgrades.
     #[serde(default)]
     pub cluster: RawCluster,
+    /// Expiry, the daily rewrite, and the backup. Set the same values on all nodes of a domain.
+    #[serde(default)]
+    pub storage: RawStorage,
     /// Vault's transit engine, to wrap epoch keys. Without it they stand in `keys_dir` as they are.
     pub vault: Option<VaultTransit>,
     /// Training. Any node may act for its domain, so set the same values on all.
@@ -179,9 +184,19 @@ pub struct NodeConfig {
     pub ranking: RankingConfig,
     /// The settings of the cluster's life.
     pub cluster: ClusterSettings,
+    /// The settings of expiry, rewrite and backup.
+    pub storage: StorageSettings,
 }
 
 impl NodeConfig {
+    /// Returns the groups of a node in that domain.
+    #[must_use]
+    pub fn list_groups(&self, domain: &DomainId) -> Vec<GroupId> {
+        let users =
+            (0..self.users_groups).map(|number| GroupId::Users { domain: domain.clone(), number });
+        [GroupId::Control, GroupId::Catalog(0)].into_iter().chain(users).collect()
+    }
+
     /// Returns the files of the domain's keys.
     #[must_use]
     pub fn key_folder(&self) -> KeyFolder {
@@ -290,6 +305,7 @@ impl TryFrom<RawConfig> for NodeConfig {
         let learning = learning::parse_learning(&mut errors, &raw.learning);
         let ranking = RankingConfig::from_raw(&mut errors, &raw.ranking);
         let cluster = cluster::parse_cluster(&mut errors, raw.cluster, raw.vault);
+        let storage = storage::parse_storage(&mut errors, raw.storage);
         match (listen_peers, listen_edge, listen_admin, tokens, errors.0.is_empty()) {
             (
                 Some(listen_peers),
@@ -320,6 +336,7 @@ impl TryFrom<RawConfig> for NodeConfig {
                 learning,
                 ranking,
                 cluster,
+                storage,
             }),
             _ => Err(ConfigErrors(errors.0)),
         }

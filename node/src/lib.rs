@@ -1,6 +1,7 @@
 //! A Bailiwick node: it stores data in Raft groups, ranks items and serves routers and other nodes.
 
 pub mod authority;
+pub mod backup;
 pub mod blobs;
 pub mod catalog;
 pub mod cluster;
@@ -27,4 +28,5 @@ pub mod recommend;
 pub mod revision;
 pub mod service;
 pub mod start;
+pub mod upkeep;
 pub mod users;

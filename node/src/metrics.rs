@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bailiwick_net::metrics::read_resident_bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -68,6 +69,7 @@ impl Collector for NodeMetrics {
         self.encode_generations(&mut encoder)?;
         self.encode_authority(&mut encoder)?;
         self.encode_machine(&mut encoder)?;
+        self.encode_upkeep(&mut encoder)?;
         self.encode_ages(&mut encoder)
     }
 }
@@ -141,6 +143,51 @@ impl NodeMetrics {
             ConstGauge::new(end.seconds_left)
                 .encode(family.encode_family(&[("certificate", end.certificate)])?)
         })
+    }
+
+    fn encode_upkeep(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (machine, now) = (&self.0.machine, (self.0.context.clock)());
+        // What has never happened is as old as the process.
+        let (status, uptime) =
+            (&machine.upkeep, u64_to_i64(machine.started_at.elapsed().as_secs()));
+        let backup_age = machine
+            .config
+            .storage
+            .backup
+            .as_ref()
+            .map(|_| self.1.backup_age_seconds().unwrap_or(uptime));
+        let rewrite_age = status.last_rewrite().map_or(uptime, |at| (now.0 - at.0) / 1000);
+        let unreadable = status.unreadable_users.lock().values().sum();
+        for (name, help, value) in [
+            (
+                "backup_age_seconds",
+                "The age of the last good backup; 0 if none is set up",
+                backup_age.unwrap_or(0),
+            ),
+            (
+                "rewrite_age_seconds",
+                "The time since the last rewrite of the files began",
+                rewrite_age,
+            ),
+            (
+                "unreadable_users",
+                "Users whose rows the last scan could not read",
+                u64_to_i64(unreadable),
+            ),
+            (
+                "late_erasures",
+                "Open erasures near or past their deadline",
+                u64_to_i64(status.late_erasures.load(Ordering::Relaxed)),
+            ),
+        ] {
+            ConstGauge::new(value).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Gauge,
+            )?)?;
+        }
+        Ok(())
     }
 
     fn encode_ages(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {

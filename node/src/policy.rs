@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{ApplicableLaw, PackSet};
+use bailiwick_core::policy::{ApplicableLaw, LimitKind, PackSet};
 use jiff::civil::Date;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -101,6 +101,17 @@ impl PolicyResolver {
             self.resolve(pack, pack, now).home.domain.as_ref() == Some(domain)
         };
         packs.packs().map(|file| file.pack().clone()).filter(is_own).collect()
+    }
+
+    /// Returns the largest number of days among the packs whose people live in a domain.
+    #[must_use]
+    pub fn find_longest_limit(&self, domain: &DomainId, kind: LimitKind, now: UnixMillis) -> u32 {
+        let homes = self.list_homes(domain, now);
+        homes
+            .iter()
+            .map(|home| self.resolve(home, home, now).policy.limits.get(kind))
+            .max()
+            .unwrap_or(kind.built_in())
     }
 
     /// Returns whether the cluster has no other domain than this one.

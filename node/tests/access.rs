@@ -67,6 +67,7 @@ fn node_config(root: &Path, tokens: TokenSettings) -> NodeConfig {
         learning: LearningSettings::default(),
         ranking: RankingConfig::default(),
         cluster: Default::default(),
+        storage: Default::default(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The fuzzer's entry points to this crate's private decoders. They need the feature `fuzzing`.
 
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,6 +8,7 @@ use bailiwick_core::ids::GroupId;
 use bytes::Bytes;
 
 use crate::snapshot::part::PartFile;
+use crate::snapshot::table::SnapshotTable;
 use crate::snapshot::{SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
 use crate::store::log_reserve::LogReserve;
@@ -37,8 +39,8 @@ pub fn decode_raft_values(bytes: &[u8]) {
 pub fn read_snapshot(file: &Path) {
     let Ok(found) = SnapshotFile::open(file) else { return };
     let _ = found.verify();
-    if let Ok((_, _, rows)) = found.read_contents() {
-        rows.take_while(Result::is_ok).for_each(drop);
+    if let Ok(table) = SnapshotTable::build(found) {
+        table.range((Bound::Unbounded, Bound::Unbounded)).for_each(drop);
     }
 }
 

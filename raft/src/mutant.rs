@@ -54,11 +54,17 @@ pub enum Mutant {
     EpochEarly,
     /// A running node goes on trusting a revoked certificate.
     TrustRevoked,
+    /// The rewrite of the log drops the entries that no snapshot covers.
+    RewriteLosesEntries,
+    /// The conversion of a user's rows drops an event.
+    ConvertLosesEvents,
+    /// Expiry also takes events that are not due.
+    ExpireEarly,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 28] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -84,6 +90,9 @@ impl Mutant {
         Self::KeepRemoved,
         Self::EpochEarly,
         Self::TrustRevoked,
+        Self::RewriteLosesEntries,
+        Self::ConvertLosesEvents,
+        Self::ExpireEarly,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -115,6 +124,9 @@ impl Mutant {
             Self::KeepRemoved => "keep-removed",
             Self::EpochEarly => "epoch-early",
             Self::TrustRevoked => "trust-revoked",
+            Self::RewriteLosesEntries => "rewrite-loses-entries",
+            Self::ConvertLosesEvents => "convert-loses-events",
+            Self::ExpireEarly => "expire-early",
         }
     }
 }

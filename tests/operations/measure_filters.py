@@ -7,10 +7,7 @@ The database needs the extension `vector`, and must run on this machine. It and 
 catalog, so a second run starts at the measurements.
 """
 
-import http.client
 import json
-import re
-import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,10 +18,10 @@ import numpy as np
 import psutil
 import psycopg
 
-from harness import PROGRAM, Login, Process, call, eventually
+from harness import eventually
+from one_node import OneNode, count_cpu_ms, read_cpu
 
 DIMENSIONS, LIMIT, QUERIES, ROUNDS, CHANGES = 32, 20, 300, 5, 100_000
-NODE_PORT, ROUTER_PORT = 17000, 18080
 # Prices are even between 0 and 100.
 RANGES = {"none": None, "50 %": (0, 50), "1 %": (0, 1), "0.01 %": (0, 0.01), "nothing": (101, 200)}
 
@@ -49,55 +46,7 @@ class Catalog:
         return set(rows[best].tolist()) - {item}
 
 
-class Bailiwick:
-    def __init__(self, folder, stack):
-        self.folder = folder
-        is_new = not folder.exists()
-        folder.mkdir(exist_ok=True)
-        self.login = Login(folder)
-        if is_new:
-            self.operate("init", "--cluster", "shop", *self.login.init_options())
-        self.processes = [
-            self.start(stack, "node", "--port", NODE_PORT),
-            self.start(stack, "router", "--port", ROUTER_PORT, "--location", "US-CA"),
-        ]
-        eventually(lambda: call(f"http://127.0.0.1:{ROUTER_PORT + 1000}/readyz")[0] == 200, 600)
-        self.connection = http.client.HTTPConnection("127.0.0.1", ROUTER_PORT)
-
-    def operate(self, *words):
-        command = [PROGRAM, "cluster", *map(str, words), "--domain", "us"]
-        return subprocess.check_output(command, cwd=self.folder, text=True).strip()
-
-    def start(self, stack, role, *words):
-        home = self.folder / role
-        command = [PROGRAM, role, "--config", home / "etc" / f"{role}.toml"]
-        if not home.exists():
-            words = ["--region", "us-west", "--host", "127.0.0.1", "--role", role, *words]
-            line = eventually(lambda: self.operate("invite", *words))
-            command = [PROGRAM, "join", line, "--dir", home / "etc", "--data-dir", home / "data"]
-        process = Process(command, self.folder / f"{role}.log")
-        stack.callback(process.stop)
-        if role == "node":
-            eventually(lambda: call(f"http://127.0.0.1:{NODE_PORT + 200}/readyz")[0] == 200, 600)
-        return psutil.Process(process.child.pid)
-
-    def send_lines(self, method, lines):
-        token = self.login.mint("shop", "items:write", "US-CA")
-        for first in range(0, len(lines), 10_000):
-            body = "\n".join(map(json.dumps, lines[first : first + 10_000]))
-            while True:
-                connection = http.client.HTTPConnection("127.0.0.1", ROUTER_PORT)
-                connection.request(method, "/v1/items", body, {"authorization": f"Bearer {token}"})
-                answer = connection.getresponse()
-                if answer.status not in (429, 503, 504):
-                    break
-                time.sleep(int(answer.headers.get("retry-after", 1)))
-            assert json.load(answer)["errors"] == []
-
-    def read_metric(self, name):
-        text = call(f"http://127.0.0.1:{NODE_PORT + 200}/metrics")[1]
-        return sum(map(int, re.findall(rf"^\w*{name}\S* (\d+)$", text, re.MULTILINE)))
-
+class Bailiwick(OneNode):
     def load(self, catalog):
         if not (mark := self.folder / "loaded").exists():
             rows = enumerate(zip(catalog.vectors.tolist(), catalog.prices.tolist(), strict=True))
@@ -156,18 +105,12 @@ class Pgvector:
 
 def measure(engine, requests, truths):
     """Returns the server's CPU milliseconds for a request, and the recall."""
-
-    def read_cpu():
-        folders = [Path(f"/proc/{process.pid}/task") for process in engine.processes]
-        tasks = [task for folder in folders for task in folder.iterdir()]
-        return {task: int((task / "schedstat").read_text().split()[0]) for task in tasks}
-
-    before = read_cpu()
+    before = read_cpu(engine.processes)
     answers = [engine.ask(*request) for request in requests]
-    spent = sum(now - before.get(task, 0) for task, now in read_cpu().items())
+    spent = count_cpu_ms(engine.processes, before)
     found = sum(len(answer & truth) for answer, truth in zip(answers, truths, strict=True))
     wanted = sum(map(len, truths))
-    return spent / 1e6 / len(requests), found / wanted if wanted else float(not any(answers))
+    return spent / len(requests), found / wanted if wanted else float(not any(answers))
 
 
 def compare_filters(catalog, ours, peer):

@@ -32,6 +32,7 @@ class Region(unittest.TestCase):
         cls.net, cls.login, cls.mocks = Network(cls.folder), Login(cls.folder), MockServices()
         cls.addClassCleanup(cls.net.close)
         cls.addClassCleanup(cls.mocks.server_close)
+        cls.addClassCleanup(cls.mocks.shutdown)
         cls.lines = {}
 
     def operate(self, *words, fails=False, domain="eu"):
@@ -173,6 +174,7 @@ class Region(unittest.TestCase):
         self.operate("revoke", "spare")
         eventually(lambda: not self.nodes()["spare"]["reachable"], seconds=15)
         self.operate("remove", "spare")
+        self.assertIn("spare", require(f"{EDGE}/v1/me/export", token=load.token)["lost_logs"])
         leaked = self.operate("invite", "--region", "eu-west", "--name", "leaked")
         self.operate("revoke", "leaked")
         self.net.join("x", leaked.strip())

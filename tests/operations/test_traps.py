@@ -27,6 +27,7 @@ class OperatedCluster(unittest.TestCase):
         cls.net, cls.login, cls.mocks = Network(cls.folder), Login(cls.folder), MockServices()
         cls.addClassCleanup(cls.net.close)
         cls.addClassCleanup(cls.mocks.server_close)
+        cls.addClassCleanup(cls.mocks.shutdown)
         cls.lines = {}
 
     def run_program(self, *words, code=0, **env):

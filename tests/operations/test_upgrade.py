@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import threading
 import tomllib
 import unittest
 from pathlib import Path
@@ -117,7 +118,7 @@ class Upgrade(unittest.TestCase):
         self.upgrade(self.nodes)
         load.finish()
         self.swap(routers, PROGRAM)
-        self.assertEqual(self.log_versions(), {1})
+        self.assertLess(max(self.log_versions()), 10)
         self.assertIn(
             "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
         )
@@ -134,7 +135,51 @@ class Upgrade(unittest.TestCase):
         for domain in ["eu", "us", "in"]:
             done = self.operate(domain, "finalize-upgrade")
             self.assertEqual(done.returncode, 0, done.stderr)
-        eventually(lambda: self.log_versions() == {6})
+        eventually(lambda: self.log_versions() == {10})
         again.finish()
         self.assertTrue(load.check_stored() and back.check_stored())
         eventually(self.check_replicas)
+
+    def kill_and_start(self, name):
+        self.processes[name].kill()
+        self.start(name, PROGRAM)
+
+    def test_a_kill_at_each_step_loses_nothing_and_the_rows_are_converted(self):
+        edge = "http://127.0.0.1:8080"
+        put_items(edge, self.token("shop", "items:write"))
+        tokens = [self.token(f"customer-{number}") for number in range(20)]
+        for token in tokens:
+            require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token)
+            events = [{"id": f"e{n}", "kind": "view", "item": f"i{n % 20}"} for n in range(200)]
+            require(f"{edge}/v1/events", "POST", {"events": events}, token)
+
+        def read_all():
+            exports = [require(f"{edge}/v1/me/export", token=token) for token in tokens]
+            return [(export["consent"]["consent"], export["events"]) for export in exports]
+
+        before = eventually(lambda: len((found := read_all())[-1][1]) == 200 and found)
+        european = [name for name in self.nodes if name.startswith("eu")]
+        load = Load(edge, self.token("alice"), "kills")
+        for name in self.files:
+            self.kill_and_start(name)
+            if name in european:
+                # The second kill comes while the node rebuilds its state.
+                eventually(
+                    lambda name=name: (self.files[name].parent / "data/state.former").exists()
+                )
+                self.kill_and_start(name)
+            self.wait_until_ready()
+        for words in (["finalize-upgrade"], ["compact"]):
+            for delay, name in zip((0.05, 0.3, 0.8), european, strict=True):
+                (kill := threading.Timer(delay, self.kill_and_start, [name])).start()
+                self.operate("eu", *words)
+                kill.join()
+                self.wait_until_ready()
+            for domain in ["eu", "us", "in"]:
+                eventually(lambda: self.operate(domain, *words).returncode == 0)  # noqa: B023
+            eventually(lambda: self.log_versions() == {10})
+        load.finish(failures_allowed=math.inf)
+        self.assertEqual(read_all(), before)
+        eventually(self.check_replicas)
+        snapshots = self.files[european[0]].parent.glob("data/snapshots/users-*/*")
+        self.assertLess(sum(file.stat().st_size for file in snapshots), 120 * (4000 + load.count))

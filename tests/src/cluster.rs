@@ -48,6 +48,7 @@ pub struct Cluster {
     dir: PathBuf,
     state: PathBuf,
     pub(crate) namespaces: Vec<Netns>,
+    pub(crate) settings: Vec<(String, String)>,
     // Held for their standard inputs: the cluster and the restarted nodes end when these are closed.
     _keeper: Child,
     pub(crate) restarted_stdins: Mutex<Vec<ChildStdin>>,
@@ -138,6 +139,10 @@ impl Cluster {
             dir,
             state,
             namespaces,
+            settings: settings
+                .iter()
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect(),
             _keeper: keeper,
             restarted_stdins: Mutex::default(),
         }

@@ -285,7 +285,7 @@ impl Cluster {
         let mut command =
             Netns::build_command(Netns::find_by_domain(&self.namespaces, domain), &self.binary);
         command.arg("node").arg("--config").arg(self.node_config(node)).arg("--with-parent");
-        command.envs(variables.iter().copied());
+        command.envs(self.settings.iter().cloned()).envs(variables.iter().copied());
         command.stdin(Stdio::piped()).stdout(log.try_clone().unwrap()).stderr(log);
         let mut child = command.process_group(0).spawn().unwrap();
         fs::write(dir.join("pid"), child.id().to_string()).unwrap();

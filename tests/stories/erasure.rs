@@ -95,7 +95,7 @@ async fn an_erased_person_is_gone_and_comes_back_as_somebody_new() {
     let open: Vec<_> = erasure.members[0].stores.iter().filter(|store| !store.done).collect();
     assert!(open.iter().all(|store| store.pending.is_some() != store.kept.is_some()), "{open:?}");
     assert!(open.iter().any(|store| store.store == "log_and_snapshots"), "{open:?}");
-    assert!(!erasure.done, "the log is sealed under an epoch that is still there");
+    assert!(!erasure.done, "the files have yet to be rewritten");
 
     let empty = max.export().await.unwrap();
     assert_eq!((empty.events, empty.blocked, empty.facts), (vec![], vec![], None));
@@ -184,6 +184,7 @@ async fn an_erasure_reaches_the_slice_that_another_domain_holds() {
     let (slices, _) = eventually("the slice is erased", LONG, slices_done).await;
     assert_eq!(slices.iter().map(|slice| slice.domain.as_str()).collect::<Vec<_>>(), ["eu"]);
     assert!(slices[0].at.is_some());
+    assert!(!slices[0].clean && slices[0].pending.is_some(), "its files are not rewritten yet");
     // The event in the slice is older than the erasure, so the other domain must not store it again.
     let consent = joe.set_consent(json!({"consent": "granted"})).await;
     let joe = joe.with_receipt(consent.receipt.as_ref());

@@ -236,6 +236,8 @@ fn damage(state: &Path) {
             let (from, to) = (bytes.len() / 4, bytes.len() * 3 / 4);
             bytes[from..to].fill(0xA5);
             fs::write(&path, bytes).unwrap();
+        } else {
+            damage(&path);
         }
     }
 }

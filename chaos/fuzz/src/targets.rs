@@ -138,10 +138,10 @@ fn fuzz_index(bytes: &[u8]) {
     });
 }
 
-/// Reads small files of a node: the decision log, and the checkpoint of its applied state.
+/// Reads small files of a node: the decision log, and those with a checksum.
 fn fuzz_node_files(bytes: &[u8]) {
     run_on_file(bytes, |path| {
-        let _ = decision_log::chain::read_records(path);
-        let _ = store::checkpoint::read(path);
+        let _ = decision_log::read_records(path);
+        let _ = store::checked_file::read_checked(path);
     });
 }

@@ -43,6 +43,9 @@ pub const REWRITTEN_ITEMS: [&str; 3] = ["stock-1", "stock-2", "stock-3"];
 /// The number of items that are written before the faults begin.
 pub const SHELF_ITEM_COUNT: u64 = 12;
 
+/// The end of the ids of events that are past their time when they arrive.
+pub const OLD_SUFFIX: &str = "-old";
+
 const USER_SCOPES: &str = "recommend events person";
 const OPERATOR_SCOPES: &str = "items:write recommend";
 /// Data that home reads about a user may be this old.
@@ -227,7 +230,9 @@ impl SimWorkload {
         let id = format!("{CANARY_PREFIX}{}", self.next_number());
         let item = shelf_item_id(dice.random_range(1..=SHELF_ITEM_COUNT));
         let kind = ["view", "like", "play"].get(dice.random_range(0..3)).copied().unwrap_or("view");
-        let body = json!({ "events": [{ "id": id, "item": item, "kind": kind }] });
+        let event = json!({ "id": id, "item": item, "kind": kind });
+        let old = json!({ "id": format!("{id}{OLD_SUFFIX}"), "item": item, "kind": kind, "at": "2001-01-01T00:00:00Z" });
+        let body = json!({ "events": if dice.random_ratio(1, 4) { vec![event, old] } else { vec![event] } });
         self.ledger.mark_sent(user, &id);
         for _ in 0..dice.random_range(1..4) {
             let answer = self.send((user, "eu"), Method::POST, "/v1/events", &body).await;

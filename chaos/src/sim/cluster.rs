@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_base::TaskSupervisor;
@@ -16,7 +17,7 @@ use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::cluster::SeedPeer;
-use bailiwick_node::config::{NodeConfig, RankingConfig};
+use bailiwick_node::config::{NodeConfig, RankingConfig, StorageSettings};
 use bailiwick_node::crypto::{SecretKey, keys};
 use bailiwick_node::learning::LearningSettings;
 use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
@@ -77,6 +78,8 @@ const TOKEN_BEGINS_S: i64 = 1800;
 /// Small, so that snapshots, purges and new log segments happen all the time.
 const SNAPSHOT_EVERY: u64 = 60;
 const SEGMENT_BYTES: u64 = 64 << 10;
+/// Short, so that faults hit expiry, conversion and rewrite.
+const REWRITE_PERIOD: Duration = Duration::from_secs(3);
 const STATE_CACHE_BYTES: u64 = 1 << 20;
 const USERS_GROUPS: u16 = 1;
 
@@ -190,6 +193,7 @@ impl SimEnvironment {
                 finalize_upgrades: true,
                 ..Default::default()
             },
+            storage: StorageSettings { rewrite_period: REWRITE_PERIOD, backup: None },
         };
         let bundle = Arc::clone(&self.bundle);
         Ok(SimNodeSetup {

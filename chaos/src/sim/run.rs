@@ -206,7 +206,8 @@ async fn check_promises(
     cluster.trace.add_line("HEALED");
     sleep(READ_STALENESS_MAX).await;
     let entries = workload.ledger.lock_entries().clone();
-    found.extend(events::check(workload, &entries).await);
+    // An upgrade may end with a member of the first release, and then nothing expires.
+    found.extend(events::check(workload, &entries, scenario != Scenario::Upgrade).await);
     // By the rules of the first release, a second erasure forgets what the first one took.
     if scenario != Scenario::Upgrade {
         found.extend(erased::check(workload).await);

@@ -23,9 +23,9 @@ pub(crate) struct StatusArgs {
     pub(super) json: bool,
 }
 
-#[derive(Debug, Args)]
-pub(super) struct AccessArgs {
-    /// The operator's folder, with the root keys. Keep it off the cluster's machines.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct AccessArgs {
+    /// The operator's folder, with the root keys. Keep it off the cluster's machines. The folder of `dev` serves too.
     #[arg(long, global = true, default_value = "pki", env = "BAILIWICK_OPERATOR_DIR")]
     pub(super) dir: PathBuf,
     /// The domain. The default is the folder's only one.
@@ -95,8 +95,18 @@ pub(super) enum ClusterCommand {
     NewEpoch,
     /// Let the running nodes trust all domains in the folder's trust bundle, and the first keys in its owners.toml.
     Trust,
-    /// Use the rules of the new release. The former one can't be put back afterwards.
-    FinalizeUpgrade,
+    /// Use the rules of the new release. The former one can't be put back afterwards, and old data expire.
+    FinalizeUpgrade {
+        /// Only say how much would expire.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Let old data expire and rewrite all files now. It ends when no node holds what was erased before.
+    Compact {
+        /// Confirm the nodes' clock, after more than a week without an expiry.
+        #[arg(long)]
+        accept_clock: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -150,6 +160,11 @@ pub(super) struct InviteArgs {
     /// Make the line for the domain's first node again, if the earlier one was never used.
     #[arg(long)]
     pub(super) first: bool,
+    /// Make the line for the first node of a domain that was lost. It restores the domain from its backup.
+    #[arg(long, requires = "host", conflicts_with = "first")]
+    pub(super) restore: bool,
+    #[command(flatten, next_help_heading = "With --restore")]
+    pub(super) restore_options: super::backup::RestoreOptions,
 }
 
 #[derive(Debug, Args)]

@@ -7,9 +7,10 @@
 //! <dir>/<domain>/operator/       a certificate of the role `operator`, if the root key is kept elsewhere
 //! ```
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bailiwick_base::secret;
+use bailiwick_client::dev::StateLayout;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;
@@ -30,19 +31,37 @@ pub(super) struct OperatorFolder {
 }
 
 impl AccessArgs {
-    /// Names the folder's first domain if none is named. Any domain's nodes report on the whole cluster.
-    pub(super) fn with_any_domain(self) -> Self {
-        let mut domains = TrustBundle::load(&self.dir.join(TRUST_DIR))
+    /// Returns the operator's folder. That of a development cluster stands in its state.
+    fn find_dir(&self) -> PathBuf {
+        let default_dev = (self.dir == Path::new("pki"))
+            .then(|| StateLayout::new(Path::new(".bailiwick")).pki_dir());
+        let mut dirs = [self.dir.clone(), StateLayout::new(&self.dir).pki_dir()]
+            .into_iter()
+            .chain(default_dev);
+        dirs.find(|dir| dir.join(TRUST_DIR).is_dir()).unwrap_or_else(|| self.dir.clone())
+    }
+
+    /// Returns the access to the named domain, or else to each domain of the folder.
+    pub(super) fn for_each_domain(&self) -> Vec<Self> {
+        let dir = self.find_dir();
+        let domains = TrustBundle::load(&dir.join(TRUST_DIR))
             .into_iter()
             .flat_map(|own| own.domains.into_keys());
-        let first = domains.find(|domain| self.dir.join(domain.as_str()).is_dir());
-        Self { domain: self.domain.or(first), ..self }
+        let own =
+            domains.filter(|domain| self.domain.is_none() && dir.join(domain.as_str()).is_dir());
+        let each = Vec::from_iter(own.map(|domain| Self { domain: Some(domain), ..self.clone() }));
+        if each.is_empty() { vec![self.clone()] } else { each }
+    }
+
+    /// Names the folder's first domain if none is named. Any domain's nodes report on the whole cluster.
+    pub(super) fn with_any_domain(self) -> Self {
+        self.for_each_domain().into_iter().next().unwrap_or(self)
     }
 }
 
 impl OperatorFolder {
     pub(super) fn open(access: &AccessArgs) -> Result<Self, OperationError> {
-        let (dir, shown) = (access.dir.clone(), access.dir.display());
+        let (dir, shown) = (access.find_dir(), access.dir.display());
         if !dir.join(TRUST_DIR).is_dir() {
             return Err(OperationError::refused(format!(
                 "{shown} is no operator's folder: name yours with --dir, or make one with `bailiwick cluster init`"

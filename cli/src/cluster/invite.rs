@@ -8,7 +8,7 @@ use bailiwick_ledger::OWNERS_FILE;
 use bailiwick_net::certificates::CertificateDetails;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
-use bailiwick_proto::edge::{Founding, Invitation, KnownNode};
+use bailiwick_proto::edge::{Founding, Invitation, KnownNode, RestoreOrder};
 
 use super::OperatorSession;
 use super::args::{InviteArgs, InvitedRole};
@@ -84,7 +84,7 @@ impl OperatorSession {
             port: args.port.unwrap_or_default().into(),
             location: args.location.as_ref().map(ToString::to_string).unwrap_or_default(),
             revocations: roster.revocations(),
-            founding: if is_first { Some(self.prepare_founding().await?) } else { None },
+            founding: if is_first { Some(self.prepare_founding(args).await?) } else { None },
         };
         self.record_invitation(&identity, &invitation)?;
         let secrets = if is_first { " It holds the domain's keys." } else { "" };
@@ -124,8 +124,23 @@ impl OperatorSession {
         })
     }
 
-    /// Returns whether the invitation founds the domain. It never does so for a domain that has answered.
+    /// Returns whether the invitation founds the domain. For a domain that has answered, only a restore does.
     async fn check_first(&self, args: &InviteArgs) -> Result<bool, OperationError> {
+        if args.restore {
+            let survey = self.fetch_report().await;
+            return match (survey, args.role) {
+                (Err(_), InvitedRole::Node) => Ok(true),
+                (Err(_), _) => Err(OperationError::refused("--restore: only a node can restore")),
+                (Ok(_), _) => Err(OperationError::refused(
+                    "a node of the domain answers: use `cluster recover`, or stop all its nodes",
+                )),
+            };
+        }
+        if args.restore_options.to_order(None) != RestoreOrder::default() {
+            return Err(OperationError::refused(
+                "--until, --whole-cluster and --skip-damaged need --restore",
+            ));
+        }
         if args.first {
             // An answer is noted in the roster.
             let _ = self.fetch_report().await;
@@ -145,7 +160,7 @@ impl OperatorSession {
         }
     }
 
-    async fn prepare_founding(&self) -> Result<Founding, OperationError> {
+    async fn prepare_founding(&self, args: &InviteArgs) -> Result<Founding, OperationError> {
         let (folder, mut nodes) = (&self.folder, Vec::new());
         for domain in folder.bundle.domains.keys().filter(|domain| **domain != folder.domain) {
             nodes.extend(folder.read_roster(domain)?.nodes.into_iter().map(|(name, node)| {
@@ -176,6 +191,7 @@ impl OperatorSession {
                 .filter(|entry| entry.domain != folder.domain.as_str())
                 .collect(),
             nodes,
+            restore: args.restore.then(|| args.restore_options.to_order(Some(system_clock().0))),
             owners: read_or_empty(&folder.dir.join(TRUST_DIR).join(OWNERS_FILE))?,
         })
     }

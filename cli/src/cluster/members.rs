@@ -109,6 +109,22 @@ impl OperatorSession {
         Ok(())
     }
 
+    async fn hand_decisions_on(&self, name: &NodeName) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        if !survey
+            .statuses_in(self.domain())
+            .any(|node| node.node == name.as_str() && node.key_epoch.is_some())
+        {
+            eprintln!("{name} does not answer, so its decision log is lost. Exports say so.");
+            return Ok(());
+        }
+        self.apply_at(
+            self.find_working_node(&survey, Some(name))?,
+            Action::AdoptDecisions(name.to_string()),
+        )
+        .await
+    }
+
     pub(super) async fn remove(&self, name: &NodeName) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         let roster = self.folder.read_roster(&self.folder.domain)?;
@@ -116,6 +132,7 @@ impl OperatorSession {
         if self.find_node(&survey, name).is_ok() || !roster.nodes.contains_key(name.as_str()) {
             self.check_leave(name).await?;
             self.take_leadership(name).await?;
+            self.hand_decisions_on(name).await?;
             self.hand_issuer_on(&survey, std::slice::from_ref(name)).await?;
             self.state(Action::Remove(name.to_string())).await?;
         }
@@ -165,17 +182,24 @@ impl OperatorSession {
             location: None,
             valid_minutes: 60,
             first: false,
+            restore: false,
+            restore_options: Default::default(),
         })
         .await
     }
 
-    pub(super) async fn finalize_upgrade(&self) -> Result<(), OperationError> {
+    pub(super) async fn finalize_upgrade(&self, is_dry_run: bool) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         if let Some(old) = survey.statuses_in(self.domain()).find(|node| node.key_epoch.is_none()) {
             return Err(OperationError::refused(format!(
                 "{} does not answer as a node of this release: upgrade or start it first",
                 old.node
             )));
+        }
+        self.apply_at(self.find_working_node(&survey, None)?, Action::CountDue(true)).await?;
+        if is_dry_run {
+            print_line("They expire once you finalize. A root pack may name longer times.");
+            return Ok(());
         }
         self.apply_everywhere(&survey, &Action::FinalizeUpgrade(true)).await?;
         let others = survey.status.domains.iter().filter(|other| other.domain != self.domain());

@@ -4,6 +4,8 @@
 //! certificate of the role `operator`. So they work without a router and without the login.
 
 mod args;
+mod backup;
+mod compact;
 mod folder;
 mod init;
 mod invite;
@@ -18,6 +20,7 @@ mod survey;
 
 use self::args::ClusterCommand;
 pub(crate) use self::args::{ClusterArgs, StatusArgs};
+pub(crate) use self::backup::{BackupArgs, RestoreArgs, restore_invited};
 use self::session::OperatorSession;
 use crate::setup::{OperationError, print_line};
 
@@ -42,7 +45,13 @@ impl ClusterArgs {
             ClusterCommand::Issuer { name } => open()?.appoint_issuer(&name).await,
             ClusterCommand::NewEpoch => open()?.spread_epoch().await,
             ClusterCommand::Trust => open()?.spread_trust().await,
-            ClusterCommand::FinalizeUpgrade => open()?.finalize_upgrade().await,
+            ClusterCommand::FinalizeUpgrade { dry_run } => open()?.finalize_upgrade(dry_run).await,
+            ClusterCommand::Compact { accept_clock } => {
+                for access in access.for_each_domain() {
+                    OperatorSession::open(&access)?.compact(accept_clock).await?;
+                }
+                Ok(())
+            }
         }
     }
 }

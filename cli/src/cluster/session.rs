@@ -21,7 +21,7 @@ use super::args::AccessArgs;
 use super::folder::OperatorFolder;
 use super::roster::RosterNode;
 use super::survey::{ClusterSurvey, choose_survey};
-use crate::setup::OperationError;
+use crate::setup::{OperationError, print_line};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The wait for a node that its peers don't reach. Mostly it is gone.
@@ -29,6 +29,8 @@ const SILENT_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The life of the certificate that a command makes for itself.
 const SESSION_LIFETIME: Duration = Duration::from_secs(3600);
+/// The limit of an order that goes through all data.
+const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// The longest wait for the cluster to follow an order. The order holds beyond it.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -161,7 +163,11 @@ impl OperatorSession {
         });
         let written = self.folder.update_roster(|roster| {
             roster.is_founded = true;
-            roster.nodes.extend(nodes);
+            // After a restore, the ledger has the addresses of the lost nodes for a moment.
+            let source = survey.source.to_string();
+            let answered =
+                roster.nodes.extract_if(.., |_, node| node.edge == source).collect::<Vec<_>>();
+            roster.nodes.extend(nodes.chain(answered));
             roster.add_revocations(&survey.report.revocations);
         });
         if let Err(error) = written {
@@ -191,20 +197,44 @@ impl OperatorSession {
         })
     }
 
+    /// Returns a node of the domain that is ready and not drained, other than `except`.
+    pub(super) fn find_working_node<'a>(
+        &'a self,
+        survey: &'a ClusterSurvey,
+        except: Option<&NodeName>,
+    ) -> Result<&'a KnownNode, OperationError> {
+        let is_other = |name: &str| except.is_none_or(|except| except.as_str() != name);
+        let working = survey
+            .statuses_in(self.domain())
+            .find(|node| node.ready && !node.draining && is_other(&node.node));
+        let node = working
+            .and_then(|working| self.own_nodes(survey).find(|node| node.name == working.node));
+        node.ok_or_else(|| {
+            OperationError::refused(format!(
+                "no node of {} is ready: see `bailiwick status`",
+                self.domain()
+            ))
+        })
+    }
+
     async fn send(
         &self,
         address: &HostAddress,
         peer: ExpectedPeer,
         action: Action,
-    ) -> Result<(), OperationError> {
-        let answer = self
-            .connect(address, peer)?
-            .apply(with_timeout(Operation { action: Some(action) }))
-            .await;
-        answer.map(drop).map_err(node_error(address))
+    ) -> Result<Vec<String>, OperationError> {
+        use Action::{AdoptDecisions, Backup, CountDue, Expire, Rewrite};
+        let is_long =
+            matches!(action, CountDue(_) | Expire(_) | Rewrite(_) | AdoptDecisions(_) | Backup(_));
+        let mut request = with_timeout(Operation { action: Some(action) });
+        if is_long {
+            request.set_timeout(LONG_CALL_TIMEOUT);
+        }
+        let answer = self.connect(address, peer)?.apply(request).await;
+        answer.map(|answer| answer.into_inner().lines).map_err(node_error(address))
     }
 
-    /// Gives one node an order. Orders carry keys, so no other node may answer at its address.
+    /// Gives one node an order, and prints its answer. Orders carry keys, so no other node may answer at its address.
     pub(super) async fn apply_at(
         &self,
         node: &KnownNode,
@@ -217,8 +247,11 @@ impl OperatorSession {
             role: ProcessRole::Node,
             name: node.name.parse().map_err(OperationError::refused)?,
         });
-        self.send(&node.edge_address.parse().map_err(OperationError::refused)?, exactly, action)
-            .await
+        let lines = self
+            .send(&node.edge_address.parse().map_err(OperationError::refused)?, exactly, action)
+            .await?;
+        lines.into_iter().for_each(print_line);
+        Ok(())
     }
 
     /// Gives all nodes of the domain an order. One that fails does not keep it from the others.
@@ -227,12 +260,11 @@ impl OperatorSession {
         survey: &ClusterSurvey,
         action: &Action,
     ) -> Result<(), OperationError> {
-        let done = futures::future::join_all(
-            self.own_nodes(survey).map(|node| self.apply_at(node, action.clone())),
-        )
-        .await;
-        let failed =
-            Vec::from_iter(done.into_iter().filter_map(Result::err).map(|error| error.to_string()));
+        let orders = self.own_nodes(survey).map(async |node| {
+            let error = self.apply_at(node, action.clone()).await.err()?;
+            Some(format!("{} at {error}", node.name))
+        });
+        let failed = Vec::from_iter(futures::future::join_all(orders).await.into_iter().flatten());
         match failed.is_empty() {
             true => Ok(()),
             false => Err(OperationError::refused(format!(
@@ -248,7 +280,7 @@ impl OperatorSession {
         loop {
             let source = self.fetch_report().await?.source;
             match self.send(&source, self.any_node(), action.clone()).await {
-                Ok(()) if matches!(action, Action::RevokeName(_) | Action::RevokeKey(_)) => {
+                Ok(_) if matches!(action, Action::RevokeName(_) | Action::RevokeKey(_)) => {
                     // That node knows of the revocation, even if the others don't yet.
                     self.ask(source).await.iter().for_each(|survey| self.remember(survey));
                     return Ok(());
@@ -257,7 +289,7 @@ impl OperatorSession {
                     failure: Failure { kind: ErrorKind::Unavailable | ErrorKind::Uncertain, .. },
                     ..
                 }) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-                done => return done,
+                done => return done.map(drop),
             }
         }
     }

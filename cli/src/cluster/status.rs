@@ -43,6 +43,10 @@ fn list_routers(domain: &v1::DomainStatus) -> BTreeMap<&str, u64> {
     routers
 }
 
+fn find_backup_age(domain: &v1::DomainStatus) -> Option<i64> {
+    domain.nodes.iter().filter_map(|node| node.backup_age_seconds).min()
+}
+
 fn describe_group(group: &v1::GroupStatus) -> String {
     let count = |role: &str| group.members.iter().filter(|member| member.role == role).count();
     let changing = if group.changing { "changing " } else { "" };
@@ -111,6 +115,9 @@ fn list_notes(status: &v1::ClusterStatus) -> Vec<String> {
                 domain.domain
             ));
         }
+        if find_backup_age(domain).is_none() {
+            notes.push(format!("domain {} has no backup; `backup` in its nodes' table `[storage]` names the place of one", domain.domain));
+        }
         if list_routers(domain).is_empty() {
             notes
                 .push(format!("no router of {} has called, so apps can't reach it", domain.domain));
@@ -135,6 +142,9 @@ fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String
             0..=ROUTER_SILENCE_S_MAX => format!("  {name:<18} router"),
             _ => format!("  {name:<18} router       silent for {silence} s"),
         }));
+        lines.extend(
+            find_backup_age(domain).map(|age| format!("  The last good backup is {age} s old.")),
+        );
     }
     lines.extend([String::new(), "Groups".to_owned()]);
     lines.extend(status.groups.iter().map(describe_group));

@@ -17,6 +17,7 @@ use bailiwick_node::machine::ISSUER_DIR;
 use bailiwick_proto::edge::{Credentials, Founding, Invitation, JoinAnswer};
 
 use super::enroll::{answer_founder, ask_issuer, check_validity};
+use crate::cluster::restore_invited;
 use crate::serve::{ProcessArgs, prepare_process, serve_node, serve_router};
 use crate::setup::invitation::line_to_invitation;
 use crate::setup::settings::{
@@ -138,6 +139,13 @@ impl JoinArgs {
         if let (Some(host), ProcessRole::Node) = (&self.host, role) {
             advertise_host(&config, host)?;
         }
+        if let Some(order) = joiner.invitation.founding.and_then(|founding| founding.restore) {
+            let Some(restored) = stop.run_until_cancelled(restore_invited(&config, order)).await
+            else {
+                return Ok(());
+            };
+            restored?;
+        }
         match (self.no_serve, role) {
             (true, _) => Ok(()),
             (false, ProcessRole::Node) => Ok(serve_node(&config, &self.process, stop).await?),
@@ -188,6 +196,10 @@ impl Joiner {
         }
         if self.identity.role == ProcessRole::Node {
             let data = &self.layout.data_dir;
+            if self.invitation.founding.as_ref().is_some_and(|founding| founding.restore.is_some())
+            {
+                bailiwick_node::backup::check_empty(data)?;
+            }
             durable::create_dir(data).map_err(FileError::io("create", data))?;
             tempfile::tempfile_in(data).map_err(FileError::io("write into", data))?;
             let [own, _] = advertised_addresses(&self.layout.host, self.invitation.port)?;
@@ -279,6 +291,9 @@ impl Joiner {
             bailiwick_ledger::DEFAULT_PACK_FILES
                 .iter()
                 .try_for_each(|(name, text)| write_file(&policies.join(name), text))?;
+        }
+        if founding.restore.is_some() {
+            return Ok(());
         }
         write_file(
             &dir.join(PERMIT_FILE),

@@ -26,6 +26,8 @@ pub(crate) enum OperationError {
     #[error(transparent)]
     Recovery(#[from] RecoveryRefusal),
     #[error(transparent)]
+    Backup(#[from] bailiwick_node::backup::BackupError),
+    #[error(transparent)]
     Serve(#[from] ServeError),
     /// A node has refused, or did not answer.
     #[error("{address}: {}", failure.message)]

@@ -102,7 +102,9 @@ impl EffectivePolicy {
             AgeBound::Years(years) => years,
             AgeBound::ConsentAge => consent_age.map_or(ADULT_AGE, |age| age.years),
         };
-        let mut policy = Self::default();
+        let root = chain.last().map_or(&[][..], |root| root.limits());
+        let limits = LimitValues::from_chain(root, chain.iter().flat_map(|file| file.limits()));
+        let mut policy = Self { limits, ..Self::default() };
         for file in chain {
             let pack = PackRef::from_file(file);
             policy.rules.extend(file.rules().iter().enumerate().map(|(position, rule)| {
@@ -113,8 +115,6 @@ impl EffectivePolicy {
                     rule: Arc::clone(rule),
                 }
             }));
-            policy.limits =
-                file.limits().iter().fold(policy.limits, |met, entry| met.meet(&entry.values));
             if let Some(translation) = &file.content.translation {
                 policy.unknown_is_minor =
                     policy.unknown_is_minor.union(translation.unknown_is_minor);

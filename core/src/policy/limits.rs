@@ -54,6 +54,11 @@ impl LimitKind {
         }
     }
 
+    /// Returns whether a root pack may name a laxer number than the built-in one.
+    fn is_set_by_root(self) -> bool {
+        matches!(self, Self::ProfileDays | Self::EventsDays)
+    }
+
     pub(crate) fn pick_stricter(self, one: u32, other: u32) -> u32 {
         match self {
             Self::LogDays | Self::KMin | Self::ItemSupportMin | Self::PairSupportMin => {
@@ -73,12 +78,33 @@ pub struct LimitValues {
 }
 
 impl LimitValues {
-    /// Returns the number that holds. The built-in one takes part.
+    /// Returns the limits of a pack with its ancestors, given as those of the `root` and `all` entries.
+    pub(crate) fn from_chain<'a>(
+        root: &[PackLimits],
+        all: impl Iterator<Item = &'a PackLimits>,
+    ) -> Self {
+        let mut met = Self::default();
+        for entry in all {
+            for (kind, named) in &entry.values.numbers {
+                let is_replaced =
+                    kind.is_set_by_root() && root.iter().any(|it| it.values.has_named(*kind));
+                let number = met.numbers.entry(*kind).or_insert(if is_replaced {
+                    *named
+                } else {
+                    kind.built_in()
+                });
+                *number = kind.pick_stricter(*number, *named);
+            }
+            met.dp_epsilon_max =
+                met.dp_epsilon_max.into_iter().chain(entry.values.dp_epsilon_max).min();
+        }
+        met
+    }
+
+    /// Returns the named number, or else the built-in one.
     #[must_use]
     pub fn get(&self, kind: LimitKind) -> u32 {
-        self.numbers
-            .get(&kind)
-            .map_or(kind.built_in(), |named| kind.pick_stricter(*named, kind.built_in()))
+        self.numbers.get(&kind).copied().unwrap_or(kind.built_in())
     }
 
     /// Returns the two supports that hold.
@@ -115,9 +141,8 @@ impl Default for SupportFloor {
 impl Strictness for LimitValues {
     fn meet(&self, other: &Self) -> Self {
         let winner = |kind: &LimitKind| {
-            let named =
-                [self, other].into_iter().filter_map(|limits| limits.numbers.get(kind).copied());
-            Some((*kind, named.reduce(|one, other| kind.pick_stricter(one, other))?))
+            let is_named = self.has_named(*kind) || other.has_named(*kind);
+            is_named.then(|| (*kind, kind.pick_stricter(self.get(*kind), other.get(*kind))))
         };
         Self {
             numbers: LimitKind::ALL.iter().filter_map(winner).collect(),

@@ -75,6 +75,12 @@ pub struct RunArgs {
     /// Seconds that a loosening of the law waits, instead of 24 hours. It is set once for a cluster.
     #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
     pub policy_wait: Option<u32>,
+    /// Back all domains up to this folder. It also gets the cluster's keys, so keep it as secret as the state.
+    #[arg(long, value_name = "FOLDER")]
+    pub backup: Option<PathBuf>,
+    /// Make the cluster from the folder of an earlier --backup.
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["fresh"])]
+    pub restore: Option<PathBuf>,
     /// Further tables for the configuration of each node.
     #[arg(skip)]
     pub node_tables: &'static str,

@@ -75,6 +75,14 @@ pub(super) fn format_node_config(
     )
 }
 
+pub(super) fn format_storage_section(args: &RunArgs) -> String {
+    let folder =
+        args.backup.as_ref().map(|folder| std::path::absolute(folder).unwrap_or(folder.clone()));
+    folder
+        .map(|folder| format!("\n[storage]\nbackup = {}\n", quote_path(&folder)))
+        .unwrap_or_default()
+}
+
 pub(super) fn format_router_config(
     layout: &StateLayout,
     plan: &ClusterPlan,

@@ -46,6 +46,7 @@ pub(super) fn read_dataset(
 ) -> Result<Option<Dataset>, DevError> {
     let path = args.path.as_deref();
     let source = match args.data.as_deref() {
+        _ if args.restore.is_some() => return Ok(None),
         Some("none") => return Ok(None),
         Some(name) => name.parse()?,
         None => DatasetSource::choose_default(path),

@@ -4,6 +4,7 @@
 //! state stays in `.bailiwick/`, so a restart resumes.
 
 mod args;
+mod backup;
 mod banner;
 mod configs;
 mod dataset_summary;
@@ -25,6 +26,7 @@ pub use netns::Netns;
 pub use plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan};
 pub use temp_cluster::TempCluster;
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bailiwick_base::signal;
@@ -77,7 +79,11 @@ async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
     if args.fresh {
         delete_cluster(&layout, &lock)?;
     }
-    let plan = plan::prepare_cluster(&layout, &args)?;
+    let plan = match &args.restore {
+        Some(folder) => restore_cluster(&layout, &lock, &args, folder).await?,
+        None => plan::prepare_cluster(&layout, &args)?,
+    };
+    args.backup.iter().try_for_each(|folder| backup::save_keys(&layout, folder))?;
     let shop = Shop::new(&layout, &plan)?;
     let progress = create_spinner("starting nodes and routers");
     let running = RunningCluster::start(&plan, &args, &shop).await?;
@@ -85,12 +91,29 @@ async fn run_cluster(args: RunArgs) -> Result<(), DevError> {
     let served = tokio::select! {
         Err(error) = serving => Err(error),
         reason = running.wait_fatal_error() => Err(DevError::Ended(reason)),
+        never = backup::follow_keys(&layout, args.backup.as_ref()) => match never {},
         () = stop.cancelled() => Ok(()),
     };
     progress.finish_and_clear();
     print_line("stopping");
     running.stop(STOP_TIMEOUT).await;
     served
+}
+
+/// A restore that fails leaves no half cluster, which the next start would take for an empty one.
+async fn restore_cluster(
+    layout: &StateLayout,
+    lock: &StateLock,
+    args: &RunArgs,
+    folder: &Path,
+) -> Result<ClusterPlan, DevError> {
+    backup::check_restore(layout, folder)?;
+    let restored = async {
+        backup::restore_keys(layout, folder)?;
+        let plan = plan::prepare_cluster(layout, args)?;
+        backup::restore_domains(&plan, folder).await.map(|()| plan)
+    };
+    restored.await.inspect_err(|_| drop(lock.remove_cluster(layout)))
 }
 
 fn delete_cluster(layout: &StateLayout, lock: &StateLock) -> Result<(), DevError> {
@@ -119,6 +142,8 @@ async fn prepare_and_announce(
         }
         None => None,
     };
+    // The summary of the data set is new.
+    args.backup.iter().try_for_each(|folder| backup::save_keys(layout, folder))?;
     progress.finish_and_clear();
     shop.open_doors();
     // Routers in network namespaces have no console.

@@ -20,7 +20,7 @@ use crate::dev::netns::Netns;
 
 const CLUSTER_NAME: &str = "dev";
 pub(super) const USERS_GROUPS: u16 = 2;
-pub(super) const STATE_CACHE_BYTES: u64 = 8 << 20;
+pub(super) const STATE_CACHE_BYTES: u64 = 2 << 20;
 
 /// The domains, each with the location of its router and the regions of its nodes.
 pub(super) const DOMAINS: [(&str, &str, [&str; 3]); 3] = [
@@ -163,9 +163,12 @@ pub(super) fn prepare_cluster(
         for node in &domain.nodes {
             write_file(
                 &node.config,
-                &(configs::format_node_config(layout, &plan, domain, node) + args.node_tables),
+                &(configs::format_node_config(layout, &plan, domain, node)
+                    + &configs::format_storage_section(args)
+                    + args.node_tables),
             )?;
         }
+        write_roster(layout, domain)?;
         write_file(
             &domain.router.config,
             &configs::format_router_config(layout, &plan, &domain.router),
@@ -314,6 +317,27 @@ fn plan_router(
         admin_address: ports.reserve_tcp()?,
         netns: ports.netns.cloned(),
     })
+}
+
+/// Tells `bailiwick cluster` and `bailiwick backup` the nodes' new ports.
+fn write_roster(layout: &StateLayout, domain: &DomainPlan) -> Result<(), DevError> {
+    let path = layout.pki_dir().join(&domain.router.domain).join("roster.toml");
+    let mut roster: toml::Table =
+        fs::read_to_string(&path).unwrap_or_default().parse().unwrap_or_default();
+    let nodes = domain.nodes.iter().map(|node| {
+        let entries = [
+            ("region", node.region.clone()),
+            ("peers", node.peer_address.to_string()),
+            ("edge", node.edge_address.to_string()),
+        ];
+        (
+            node.name.clone(),
+            toml::Table::from_iter(entries.map(|(key, value)| (key.to_owned(), value.into())))
+                .into(),
+        )
+    });
+    roster.insert("nodes".into(), toml::Table::from_iter(nodes).into());
+    write_file(&path, &roster.to_string())
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), DevError> {

@@ -32,6 +32,8 @@ impl TempCluster {
         let dir = made.map_err(DevError::io_error("create a folder in", &std::env::temp_dir()))?;
         let layout = StateLayout::new(&dir.path().join("state"));
         let args = RunArgs {
+            backup: None,
+            restore: None,
             dir: dir.path().join("state"),
             fresh: false,
             processes: false,

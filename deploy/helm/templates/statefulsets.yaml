@@ -4,6 +4,10 @@
 {{- $values := get $.Values $role }}
 {{- $labels := include "bailiwick.labels" (list $ $role $region.name) }}
 {{- $env := $values.env | default dict }}
+{{- $backup := $values.backup | default dict }}
+{{- with $backup.place }}
+{{- $env = merge (dict "BAILIWICK_NODE_STORAGE__BACKUP" . "BAILIWICK_NODE_STORAGE__BACKUP_DAYS" (dig "days" 7 $backup)) $env }}
+{{- end }}
 {{- /* The images of 0.1 and 0.2 both have this tag. They refuse settings that they don't know. */}}
 {{- if eq $.Values.image.tag "0.1.0" }}
 {{- $env = omit $env "BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS" }}
@@ -81,6 +85,9 @@ spec:
             {{- range $name, $value := $env }}
             - {name: {{ quote $name }}, value: {{ quote $value }}}
             {{- end }}
+          {{- with $backup.credentialsSecret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
           ports:
             {{- if $isNode }}
             - {name: peers, containerPort: 7000, protocol: UDP}

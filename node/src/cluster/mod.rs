@@ -25,5 +25,6 @@ pub use membership::MembershipKeeper;
 pub use membership::upgrade_hold::UpgradeHold;
 pub(crate) use pulse::HEALTHY_AGE_MAX;
 pub use pulse::run_pulse;
+pub(crate) use recovery::TERM_JUMP;
 pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
 pub use seeds::{SeedList, SeedPeer};

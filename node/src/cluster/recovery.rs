@@ -18,7 +18,7 @@ use openraft::vote::RaftLeaderId as _;
 use super::{HEALTHY_AGE_MAX, RaftGroup};
 
 /// The lost members may have had later terms. No entry of theirs may share a term with one that follows.
-const TERM_JUMP: u64 = 1000;
+pub(crate) const TERM_JUMP: u64 = 1000;
 /// The leader in whose name the new membership is appended. No node has this id.
 const NOBODY: RaftId = 0;
 

@@ -113,6 +113,15 @@ impl ReceiptSigner {
         Ok(Self { domain, key_pair: pair })
     }
 
+    /// Signs the receipt or the report of an erasure as a JWS (RFC 7515). Its claims are `iss`, `iat` and `erasure`.
+    #[must_use]
+    pub fn sign_erasure(&self, erasure: &impl serde::Serialize, now: UnixMillis) -> Option<String> {
+        let claims = serde_json::json!({"iss": self.domain.as_str(), "iat": now.0 / 1000, "erasure": serde_json::to_value(erasure).ok()?});
+        let header = r#"{"alg":"EdDSA","typ":"erasure+jwt"}"#.to_owned();
+        let input = [header, claims.to_string()].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+        Some(format!("{input}.{}", URL_SAFE_NO_PAD.encode(self.key_pair.sign(input.as_bytes()))))
+    }
+
     /// Signs a user's choices for one audience. `blocked` must come newest first. If not all fit, the oldest are left
     /// out: from about 50 long ids or 800 short ones on.
     #[must_use]

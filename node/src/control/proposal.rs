@@ -114,6 +114,17 @@ pub(super) fn find_later_version(
         _ => return None,
     };
     let file = PackFile::parse(&source).ok()?;
+    let is_longer = |kind: LimitKind| {
+        file.limits().iter().any(|limits| limits.values.get(kind) > kind.built_in())
+    };
+    if file.parent().is_none()
+        && (is_longer(LimitKind::ProfileDays) || is_longer(LimitKind::EventsDays))
+    {
+        return Some((
+            LogVersion::TENTH,
+            "packs that keep profiles or events longer than the default",
+        ));
+    }
     let is_named = |kind| file.limits().iter().any(|limits| limits.values.has_named(kind));
     (is_named(LimitKind::ItemSupportMin) || is_named(LimitKind::PairSupportMin))
         .then_some((LogVersion::SEVENTH, "packs with item_support_min or pair_support_min"))

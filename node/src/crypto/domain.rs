@@ -5,6 +5,7 @@ use std::fmt;
 use bailiwick_core::ids::{Issuer, Subject, UnixMillis, UserSlot};
 use ring::digest::{SHA256, digest};
 
+use super::data_key::DataKey;
 use super::secret::{SecretKey, length_prefix};
 
 /// The only tenant of today. It is part of every key, so that a second one needs no migration.
@@ -82,6 +83,7 @@ pub struct DomainSecret {
     slot_key: SecretKey,
     revision_key: SecretKey,
     erasure_key: SecretKey,
+    backup_key: DataKey,
 }
 
 impl DomainSecret {
@@ -93,6 +95,7 @@ impl DomainSecret {
             slot_key: secret.derive_key("slots"),
             revision_key: secret.derive_key("revisions"),
             erasure_key: secret.derive_key("erasure receipts"),
+            backup_key: DataKey::from_secret(secret.derive_key("backups")),
         }
     }
 
@@ -115,6 +118,11 @@ impl DomainSecret {
     pub fn erasure_receipt_id(&self, user_key: &UserKey, asked: UnixMillis) -> [u8; 16] {
         let mac = self.erasure_key.compute_mac(&[&user_key.0, &asked.0.to_be_bytes()]);
         mac.first_chunk().copied().unwrap_or_default()
+    }
+
+    /// Returns the key that seals the domain's backups.
+    pub(crate) fn backup_key(&self) -> &DataKey {
+        &self.backup_key
     }
 
     /// Returns the key that authenticates revisions of this domain's groups.

@@ -1,21 +1,28 @@
-//! The node's decision log. It is append-only, and SHA-256 chains each record to the one before.
+//! The node's decision log. It is append-only, and SHA-256 chains each batch of records to the one before.
 //!
 //! ```text
-//! decisions/<UTC day>.<number>.log   "bailiwick decisions 1\n", the previous hash, then records
-//! record                             length u32 LE | DecisionRecord | SHA-256(previous hash, length, record)
-//! length                             bytes of the record; the highest bit: everything before it was synced
+//! decisions/<UTC day>.<ms of the day>.<log_days>.batches   "bailiwick decisions 2\n", the previous hash, then frames
+//! frame                length u32 LE | DecisionBatch | 16 bytes of SHA-256(previous hash, length, batch)
+//! length               bytes of the batch; the highest bit: everything before it was synced
+//! decisions/members    the members whose decisions these are, a line each
+//! decisions/<member>/  the log that another node has handed over
 //! ```
-//! Each file begins with the last hash of the previous file. So no record can be changed, removed or inserted
-//! without breaking the chain after it.
+//! The files of one `log_days` are a series, and expire whole. Each begins with the last hash of the one before. So no
+//! record can be changed, removed or inserted without breaking the chain after it.
 //!
-//! Records note what was synced before them, as in the write-ahead log. That tells a torn end from damage.
+//! Releases 0.1 and 0.2 wrote `<UTC day>.<number>.log`, with one `DecisionRecord` and 32 bytes of hash in each frame.
+//! These files are read until they expire.
+//!
+//! Frames note what was synced before them, as in the write-ahead log. That tells a torn end from damage.
 //!
 //! A request does not wait for the disk, so a power cut can tear the last batch, which gathers for up to 20 ms. The
 //! next start sets the torn end aside, from the first gap on, and continues the chain before it.
 //!
 //! The queue is bounded. A request that finds it full is refused, so no decision goes unlogged.
 
+mod batch;
 pub mod chain;
+pub(crate) mod folder;
 mod replay;
 mod search;
 mod writer;
@@ -26,18 +33,18 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::DecisionRecord;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use self::chain::ChainError;
 
+pub use self::batch::{LoggedRecord, read_records, visit_records};
 pub use self::replay::record_to_input;
 pub(crate) use self::search::{FOUND_RECORDS_MAX, find_decisions};
-pub use self::writer::DecisionLogWriter;
+pub use self::writer::{DecisionLogWriter, PendingRecord};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
-/// The version of records and files.
+/// The version of records.
 pub const FORMAT: u32 = 1;
 /// The most records that wait for the disk.
 const QUEUE_RECORDS_MAX: usize = 8192;
@@ -48,7 +55,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub enum DecisionLog {
     /// A thread of its own writes the records. Answers do not wait for it.
-    Queued(mpsc::Sender<DecisionRecord>),
+    Queued(mpsc::Sender<PendingRecord>),
     /// Each record is written at once and not synced. This is for nodes that run blocking work inline.
     Inline(Mutex<DecisionLogWriter>),
 }
@@ -85,7 +92,7 @@ impl DecisionLog {
     ///
     /// # Errors
     /// `Overloaded` if the disk does not keep up, `Broken` if it fails.
-    pub fn write(&self, record: DecisionRecord) -> Result<(), Failure> {
+    pub fn write(&self, record: PendingRecord) -> Result<(), Failure> {
         match self {
             Self::Queued(queue) => queue.try_send(record).map_err(|_| {
                 Failure::new(ErrorKind::Overloaded, "the decision log does not keep up")
@@ -93,7 +100,7 @@ impl DecisionLog {
             }),
             Self::Inline(writer) => {
                 let mut writer = writer.lock();
-                let written = writer.append(&record);
+                let written = writer.append(vec![record]);
                 written.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))
             }
         }
@@ -101,7 +108,7 @@ impl DecisionLog {
 }
 
 /// Starts a thread that writes the records from the queue.
-fn start_writer(writer: DecisionLogWriter, tasks: &TaskSupervisor) -> mpsc::Sender<DecisionRecord> {
+fn start_writer(writer: DecisionLogWriter, tasks: &TaskSupervisor) -> mpsc::Sender<PendingRecord> {
     let (queue, records) = mpsc::channel(QUEUE_RECORDS_MAX);
     let escalate = tasks.clone();
     tasks.spawn_blocking("decisions", move || {

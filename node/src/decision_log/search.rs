@@ -1,85 +1,65 @@
-//! Finds the decisions about one user. Only that user's records are decoded in full and checked against the chain.
+//! Finds the decisions about one user.
 
-use std::fs::{self, File};
-use std::io::{self, BufReader, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use bailiwick_proto::store::{DecisionOwner, DecisionRecord, DecisionSearch, FoundDecisions};
-use prost::Message as _;
+use bailiwick_proto::store::FoundDecisions;
 
-use super::chain::{
-    ChainHash, FILE_HEADER, LENGTH_BYTES, RECORD_BYTES_MAX, SYNCED_FLAG, next_hash,
-};
+use super::chain::ChainError;
+use super::folder::{LogFileName, list_logs, list_record_files, read_member_ids};
+use super::visit_records;
 
 /// The most records of one search.
 pub(crate) const FOUND_RECORDS_MAX: usize = 2000;
 /// Records are in the order of time, up to a clock that was set back by this much.
 const DISORDER_MS_MAX: i64 = 10_000;
 
-/// Searches the files from the newest on, until enough is found or `has_time` says no.
+/// Searches each series from its newest file on, until enough is found or `has_time` says no. `subjects` are the names
+/// that the user may have in a record.
 pub(crate) fn find_decisions(
     dir: &Path,
-    search: &DecisionSearch,
+    (subjects, before_ms): (&[Vec<u8>], i64),
     has_time: impl Fn() -> bool,
-) -> io::Result<FoundDecisions> {
-    let mut paths: Vec<_> =
-        fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?;
-    paths.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
-    paths.sort();
-    let (mut found, mut reached_ms) = (FoundDecisions::default(), search.before_ms);
-    for (age, path) in paths.iter().rev().enumerate() {
-        if reached_ms < search.before_ms && (found.since_ms > 0 || !has_time()) {
-            found.since_ms = found.since_ms.max(reached_ms);
-            break;
+) -> Result<FoundDecisions, ChainError> {
+    let mut found = FoundDecisions::default();
+    for log in list_logs(dir).map_err(ChainError::io(dir))?.values() {
+        found.members.extend(read_member_ids(log));
+        let files = list_record_files(log).map_err(ChainError::io(log))?;
+        for series in files.chunk_by(|(one, _), (next, _)| one.log_days == next.log_days) {
+            search_series(series, (subjects, before_ms), &has_time, &mut found)?;
         }
-        match search_file(path, search, &mut found, &mut reached_ms) {
-            // The writer may be in the middle of a record.
-            Err(error) if age == 0 && error.kind() == io::ErrorKind::UnexpectedEof => {}
-            outcome => outcome?,
-        }
-        keep_newest(&mut found);
     }
     Ok(found)
 }
 
-fn search_file(
-    path: &Path,
-    search: &DecisionSearch,
+fn search_series(
+    files: &[(LogFileName, PathBuf)],
+    (subjects, before_ms): (&[Vec<u8>], i64),
+    has_time: impl Fn() -> bool,
     found: &mut FoundDecisions,
-    reached_ms: &mut i64,
-) -> io::Result<()> {
-    let damaged = || io::Error::from(io::ErrorKind::InvalidData);
-    let mut file = BufReader::with_capacity(1 << 16, File::open(path)?);
-    let (mut hash, mut length) = (ChainHash::default(), [0; LENGTH_BYTES]);
-    let (mut record, mut owner) = (vec![0; FILE_HEADER.len()], DecisionOwner::default());
-    file.read_exact(&mut record)?;
-    file.read_exact(&mut hash)?;
-    while !io::BufRead::fill_buf(&mut file)?.is_empty() {
-        file.read_exact(&mut length)?;
-        let bytes = (u32::from_le_bytes(length) & !SYNCED_FLAG) as usize;
-        if bytes > RECORD_BYTES_MAX {
-            return Err(damaged());
-        }
-        record.resize(bytes, 0);
-        file.read_exact(&mut record)?;
-        let previous = hash;
-        file.read_exact(&mut hash)?;
-        owner.clear();
-        owner.merge(record.as_slice())?;
-        if owner.at_ms > search.before_ms.saturating_add(DISORDER_MS_MAX) {
+) -> Result<(), ChainError> {
+    let mut reached_ms = before_ms;
+    for (name, path) in files.iter().rev() {
+        if name.day_end().0 <= found.since_ms {
             break;
         }
-        *reached_ms = owner.at_ms.saturating_add(1).min(*reached_ms);
-        if owner.row_key != search.row_key || owner.at_ms >= search.before_ms {
+        if reached_ms < before_ms && (reached_ms <= found.since_ms || !has_time()) {
+            found.since_ms = found.since_ms.max(reached_ms);
+            break;
+        }
+        if name.began.0 > before_ms.saturating_add(DISORDER_MS_MAX) {
             continue;
         }
-        if hash != next_hash(&previous, &[&length, record.as_slice()].concat()) {
-            return Err(damaged());
-        }
-        found.records.push(DecisionRecord::decode(record.as_slice())?);
-        if found.records.len() >= 2 * FOUND_RECORDS_MAX {
-            keep_newest(found);
-        }
+        visit_records(path, |record| {
+            reached_ms = record.at_ms.saturating_add(1).min(reached_ms);
+            if record.at_ms < before_ms && subjects.iter().any(|subject| subject == record.subject)
+            {
+                found.records.push(record.to_record());
+                if found.records.len() >= 2 * FOUND_RECORDS_MAX {
+                    keep_newest(found);
+                }
+            }
+        })?;
+        keep_newest(found);
     }
     Ok(())
 }
@@ -95,28 +75,40 @@ fn keep_newest(found: &mut FoundDecisions) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decision_log::DecisionLogWriter;
+    use bailiwick_proto::store::DecisionRecord;
+
+    use crate::decision_log::folder::add_member;
+    use crate::decision_log::{DecisionLogWriter, PendingRecord};
 
     #[test]
-    fn searches_that_stop_early_add_up_to_all_decisions_of_the_user() {
+    fn searches_that_stop_early_add_up_to_all_decisions_of_the_user_in_all_logs_and_series() {
         let dir = tempfile::tempdir().unwrap();
-        let mut writer = DecisionLogWriter::open(dir.path()).unwrap();
-        for minute in 1..=5000 {
-            let row_key = vec![u8::from(minute % 2 == 0); 32];
-            writer
-                .append(&DecisionRecord { at_ms: minute * 60_000, row_key, ..Default::default() })
+        for (raft_id, log) in [(1, dir.path().to_owned()), (2, dir.path().join("eu.2"))] {
+            let record = |minute: i64| PendingRecord {
+                record: DecisionRecord {
+                    at_ms: minute * 60_000,
+                    row_key: vec![u8::from(minute % 2 == 0); 8],
+                    ..Default::default()
+                },
+                log_days: if minute % 3 == 0 { 365 } else { 180 },
+            };
+            DecisionLogWriter::open(&log)
+                .unwrap()
+                .append((1..=5000).map(record).collect())
                 .unwrap();
+            add_member(&log, &"eu".parse().unwrap(), raft_id).unwrap();
         }
-        for (has_time, expected) in [(true, 2), (false, 4)] {
-            let mut search = DecisionSearch { row_key: vec![1; 32], before_ms: i64::MAX };
-            let (mut searches, mut records) = (0, 0);
-            while search.before_ms > 0 {
-                let found = find_decisions(dir.path(), &search, || has_time).unwrap();
+        for has_time in [true, false] {
+            let (mut before_ms, mut searches, mut records) = (i64::MAX, 0, 0);
+            while before_ms > 0 {
+                let found =
+                    find_decisions(dir.path(), (&[vec![1; 8]], before_ms), || has_time).unwrap();
+                assert_eq!(found.members, [1, 2]);
                 records +=
                     found.records.iter().filter(|record| record.at_ms >= found.since_ms).count();
-                (searches, search.before_ms) = (searches + 1, found.since_ms);
+                (searches, before_ms) = (searches + 1, found.since_ms);
             }
-            assert_eq!((searches, records), (expected, 2500));
+            assert_eq!((searches == 3, records), (has_time, 5000), "{searches} searches");
         }
     }
 }

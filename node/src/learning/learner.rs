@@ -83,6 +83,8 @@ pub struct FederatedLearning {
     pub key_offers: KeyOffers,
     /// Counts the noisy updates that this node gave.
     pub update_counter: Arc<UpdateCounter>,
+    /// True while an operator waits for new lists.
+    pub are_lists_wanted: std::sync::atomic::AtomicBool,
     /// The node's settings.
     pub settings: LearningSettings,
 }

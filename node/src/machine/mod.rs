@@ -24,6 +24,7 @@ use crate::cluster::UpgradeHold;
 use crate::config::NodeConfig;
 use crate::control::ControlState;
 use crate::crypto::{KekRing, SecretKey};
+use crate::upkeep::UpkeepStatus;
 
 pub use issuer_files::ISSUER_DIR;
 pub use problem::{NodeProblem, Severity};
@@ -92,6 +93,7 @@ pub struct LocalMachine {
     /// A simulated node has no certificates, and no disk or names to check.
     pub(crate) certificates: Option<Arc<ProcessCertificates>>,
     pub(crate) upgrade: Arc<UpgradeHold>,
+    pub(crate) upkeep: Arc<UpkeepStatus>,
     /// A hash of each setting that all nodes of a domain should share.
     pub(crate) setting_hashes: BTreeMap<String, Vec<u8>>,
     pub(crate) started_at: Instant,
@@ -117,6 +119,7 @@ impl LocalMachine {
             ),
             ("learning", format!("{:?}", config.learning)),
             ("ranking", format!("{:?}", config.ranking)),
+            ("storage", format!("{:?}", config.storage)),
             ("cluster_key", format!("{:?}", cluster_key.compute_mac_128(&[b"setting check"]))),
         ];
         Self {
@@ -128,6 +131,7 @@ impl LocalMachine {
                 &config.data_dir,
                 config.cluster.finalize_upgrades,
             )),
+            upkeep: Arc::new(UpkeepStatus::new(config)),
             setting_hashes: settings
                 .map(|(name, text)| (name.to_owned(), Sha256::digest(text).to_vec()))
                 .into(),

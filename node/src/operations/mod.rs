@@ -4,6 +4,7 @@ mod enrollment;
 mod issuer;
 mod key_epochs;
 mod operator;
+mod storage;
 
 pub use operator::OperatorService;
 

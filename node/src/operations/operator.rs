@@ -24,7 +24,8 @@ use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response, Status};
 
 use crate::crypto::SecretKey;
-use crate::service::{ClusterService, LawRollout};
+use crate::service::{ClusterService, LawRollout, UserService};
+use crate::upkeep::{RewritePace, Upkeep};
 
 /// Commands act on a report, so a busy node must not look dead in it.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,6 +34,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct OperatorService {
     pub(crate) cluster: Arc<ClusterService>,
     pub(crate) statements: Arc<LawRollout>,
+    /// Expiry and rewrite.
+    pub upkeep: Arc<Upkeep>,
+    pub(crate) users: Arc<UserService>,
 }
 
 /// Operators may read the paths and reasons of their own node.
@@ -52,12 +56,17 @@ fn to_content(change: Change) -> Content {
 }
 
 impl OperatorService {
-    /// Does what an operator asks. Asking twice does no harm.
+    /// Does what an operator asks, and returns the result in words, if there is one. Asking twice does no harm.
     ///
     /// # Errors
     /// A [`Failure`] that says what to do.
-    pub async fn apply_action(&self, action: Action) -> Result<(), Failure> {
-        match action {
+    pub async fn apply_action(&self, action: Action) -> Result<Vec<String>, Failure> {
+        let done = match action {
+            Action::CountDue(_) => return Ok(vec![self.upkeep.count_due().await?]),
+            Action::Expire(accepts_clock) => return self.expire(accepts_clock).await,
+            Action::Rewrite(_) => self.upkeep.rewrite(RewritePace::Now).await,
+            Action::AdoptDecisions(name) => self.adopt_decisions(&name).await,
+            Action::Backup(order) => return self.handle_backup(order).await,
             Action::Drain(name) => self.state_change(Change::Drain(name)).await,
             Action::Resume(name) => self.state_change(Change::Resume(name)).await,
             Action::Remove(name) => self.state_change(Change::Remove(name)).await,
@@ -77,7 +86,8 @@ impl OperatorService {
                 Some(own) => self.statements.state(Content::FirstStaff(own.to_statement())).await,
                 None => Ok(()),
             },
-        }
+        };
+        done.map(|()| Vec::new())
     }
 
     pub(super) fn require_certificates(&self) -> Result<&ProcessCertificates, Failure> {
@@ -200,8 +210,7 @@ impl Operations for OperatorService {
             .action
             .ok_or_else(|| to_failure("this release lacks the operation"))?;
         tracing::info!(%operator, action = describe_action(&action), "an operator acts");
-        self.apply_action(action).await?;
-        Ok(Response::new(OperationAnswer {}))
+        Ok(Response::new(OperationAnswer { lines: self.apply_action(action).await? }))
     }
 }
 
@@ -219,5 +228,10 @@ fn describe_action(action: &Action) -> String {
         Action::FinalizeUpgrade(_) => "finalize the upgrade".into(),
         Action::TakeOver(order) => format!("take over {:?}", order.group),
         Action::StateOwners(_) => "state the first policy keys".into(),
+        Action::CountDue(_) => "count what is past its time".into(),
+        Action::Expire(accepts_clock) => format!("expire; accepts the clock: {accepts_clock}"),
+        Action::Rewrite(_) => "rewrite the files".into(),
+        Action::AdoptDecisions(name) => format!("copy the decisions of {name:?}"),
+        Action::Backup(order) => format!("backup order {order}"),
     }
 }

@@ -92,7 +92,7 @@ impl ServiceContext {
 
     /// Checks that the packs are confirmed. Without a lease everything counts as STRICT, which knows no home and
     /// stores nothing. A node that has just started would then refuse or lose for good what it only does not know yet.
-    pub(super) fn require_policy_lease(&self) -> Result<(), Failure> {
+    pub(crate) fn require_policy_lease(&self) -> Result<(), Failure> {
         match self.policy.lease_left().is_zero() {
             true => Err(Failure::new(
                 ErrorKind::Unavailable,
@@ -104,7 +104,7 @@ impl ServiceContext {
     }
 
     /// Opens a value that is pinned to this domain.
-    pub(super) fn open_local<'a, T>(&self, pinned: &'a Pinned<T>) -> Result<&'a T, Failure> {
+    pub(crate) fn open_local<'a, T>(&self, pinned: &'a Pinned<T>) -> Result<&'a T, Failure> {
         let opened = pinned.get_local(&self.local_domain);
         opened.map_err(|error| Failure::new(ErrorKind::Refused, error.to_string()))
     }

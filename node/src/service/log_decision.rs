@@ -1,7 +1,7 @@
 //! The log of decisions. Each decision is logged before the answer goes out.
 
 use bailiwick_core::ids::Jurisdiction;
-use bailiwick_core::policy::{Decision, GlobalPrivacyControl, HomeStatus, RequestFacts};
+use bailiwick_core::policy::{Decision, GlobalPrivacyControl, HomeStatus, LimitKind, RequestFacts};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem};
 use base64::Engine as _;
@@ -10,7 +10,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::UserAccess;
 use super::caller::VerifiedCaller;
 use crate::crypto::UserKey;
-use crate::decision_log;
+use crate::decision_log::{self, PendingRecord};
+use crate::users::read::read_decision_subjects;
 
 impl UserAccess {
     /// Logs a decision and returns the id that the answer names.
@@ -43,15 +44,16 @@ impl UserAccess {
         facts: &RequestFacts,
         decision: &Decision,
     ) -> Result<LogId, Failure> {
-        let mut log_id = LogId([0; 16]);
-        let drawn = self.context.entropy.fill(&mut log_id.0);
+        let mut log_id =
+            LogId { id: [0; 16], log_days: decision.policy.limits.get(LimitKind::LogDays) };
+        let drawn = self.context.entropy.fill(&mut log_id.id);
         drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
-        self.context.decision_log.write(DecisionRecord {
+        let record = DecisionRecord {
             format: decision_log::FORMAT,
             at_ms: self.context.now().0,
-            log_id: log_id.0.to_vec(),
+            log_id: log_id.id.to_vec(),
             operation: operation.to_owned(),
-            row_key: row_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
+            row_key: row_key.and_then(|key| self.find_subject(&key)).unwrap_or_default(),
             home: home.to_string(),
             location: location.to_string(),
             service: facts.service.to_string(),
@@ -70,8 +72,15 @@ impl UserAccess {
             event_store: decision.event_placement.to_string(),
             reason_codes: decision.reasons.iter().map(|reason| reason.to_string()).collect(),
             explored: Vec::new(),
-        })?;
+        };
+        self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })?;
         Ok(log_id)
+    }
+
+    /// A user whose key can't be read is still served by context, and the record names nobody.
+    fn find_subject(&self, user: &UserKey) -> Option<Vec<u8>> {
+        let shard = self.shards.shard_of(user).ok()?;
+        Some(read_decision_subjects(shard.group.reader(), &shard.cipher, user).ok()?.current.into())
     }
 
     /// Logs the explored items of an answer before the answer goes out. Only this log holds the probability of each
@@ -84,17 +93,22 @@ impl UserAccess {
         if explored.is_empty() {
             return Ok(());
         }
-        self.context.decision_log.write(explored_record(log_id, self.context.now().0, explored))
+        let record = explored_record(log_id, self.context.now().0, explored);
+        self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })
     }
 }
 
 /// The random id by which an answer names its decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LogId([u8; 16]);
+pub(super) struct LogId {
+    id: [u8; 16],
+    /// The days that the decision is kept.
+    log_days: u32,
+}
 
 impl std::fmt::Display for LogId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&URL_SAFE_NO_PAD.encode(self.0))
+        f.write_str(&URL_SAFE_NO_PAD.encode(self.id))
     }
 }
 
@@ -103,7 +117,7 @@ fn explored_record(log_id: &LogId, at_ms: i64, explored: Vec<ExploredItem>) -> D
     DecisionRecord {
         format: decision_log::FORMAT,
         at_ms,
-        log_id: log_id.0.to_vec(),
+        log_id: log_id.id.to_vec(),
         operation: "explored".to_owned(),
         explored,
         ..DecisionRecord::default()

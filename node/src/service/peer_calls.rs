@@ -64,6 +64,9 @@ impl PeerCallHandler {
                 self.erasures.erase_slice(from, &request).await?;
                 Ok(RpcReply::exported(&SliceErasureAnswer {}))
             }
+            RpcMethod::SliceFiles => {
+                Ok(RpcReply::exported(&self.erasures.check_slice_files(&decode_call(body)?).await?))
+            }
             RpcMethod::LedgerHead => {
                 let wanted: LedgerHead = decode_call(body)?;
                 Ok(RpcReply::exported(&self.law.rollout.wait_for_position(wanted.position).await))
@@ -74,6 +77,9 @@ impl PeerCallHandler {
             }
             RpcMethod::DecisionSearch => {
                 self.users.decisions.search_for_peer(from, decode_call(body)?).await
+            }
+            RpcMethod::DecisionFiles => {
+                self.users.decisions.send_files(from, decode_call(body)?).await
             }
             RpcMethod::UserHandover => self.users.hand_over(from, decode_call(body)?).await,
             RpcMethod::UserHistory => self.users.send_history(from, decode_call(body)?).await,

@@ -42,7 +42,7 @@ impl AdminServer {
         registry.register(
             "log_sync_seconds",
             "The time of a sync of the log",
-            core.running.sync_seconds.clone(),
+            core.running.log.sync_seconds(),
         );
         registry.register_collector(Box::new(NodeMetrics::new(
             Arc::clone(&core.components),

@@ -9,7 +9,8 @@ use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::NodeServices;
 use super::error::StartError;
-use super::groups::{DerivedViews, StartContext};
+use super::groups::{DerivedViews, RunningGroups, StartContext};
+use crate::backup::{BackupStore, BackupWriter};
 use crate::blobs::{BlobStore, BlobTransfer};
 use crate::cluster::{ClockMonitor, ControlClient, PeerStatuses, RaftGroup, RaftGroups};
 use crate::components::NodeComponents;
@@ -17,6 +18,7 @@ use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
 use crate::decision_log::DecisionLog;
+use crate::decision_log::folder::DECISIONS_DIR;
 use crate::environment::Environment;
 use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
@@ -33,10 +35,8 @@ use crate::service::{
     ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess, UserService,
     UserShard, UserShards,
 };
+use crate::upkeep::Upkeep;
 use crate::users::{CommandBuilder, ItemPopularity, RowCipher};
-
-/// The folder of the decision log, inside the data directory.
-const DECISIONS_DIR: &str = "decisions";
 
 /// The keys that services sign and look up with.
 pub(super) struct ServiceKeys<'a> {
@@ -48,10 +48,12 @@ pub(super) struct ServiceKeys<'a> {
 impl NodeComponents {
     /// Builds the services over these parts.
     pub(super) fn build_services(
-        &self,
+        self: &Arc<Self>,
         config: &NodeConfig,
-        offload: BlockingExecutor,
+        running: &RunningGroups,
+        backup: Option<BackupStore>,
     ) -> NodeServices {
+        let offload = running.offload;
         let context = || Arc::clone(&self.context);
         let (users, revisions) = (|| Arc::clone(&self.users), || Arc::clone(&self.revisions));
         let items = Arc::new(CatalogService {
@@ -60,15 +62,8 @@ impl NodeComponents {
             groups: self.groups.clone(),
             signer: Arc::clone(&self.control_client.signer),
         });
-        let erasures = Arc::new(ErasureService {
-            context: context(),
-            users: users(),
-            revisions: revisions(),
-            mesh: Arc::clone(&self.mesh),
-            learning: Arc::clone(&self.learning),
-            buffer: Arc::clone(&self.event_buffer),
-            slice_erasures: SliceErasureQueue::default(),
-        });
+        let erasures = Arc::new(self.build_erasure_service());
+        let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup));
         let events = Arc::new(EventService {
             context: context(),
             users: users(),
@@ -85,6 +80,16 @@ impl NodeComponents {
             Arc::new(self.build_cluster_service()),
             Arc::new(self.build_law_service(config, offload)),
         );
+        let user_service = Arc::new(UserService {
+            context: context(),
+            users: users(),
+            revisions: revisions(),
+            erasures: Arc::clone(&erasures),
+            events: Arc::clone(&events),
+            control: Arc::clone(&self.control),
+            decisions: self.build_decision_finder(config, offload),
+            event_scans: ScanQueue::new(offload),
+        });
         NodeServices {
             recommendations: Arc::new(RecommendService {
                 context: context(),
@@ -101,26 +106,51 @@ impl NodeComponents {
                 events: Arc::clone(&events),
                 control: Arc::clone(&self.control),
             }),
-            events: Arc::clone(&events),
-            users: Arc::new(UserService {
-                context: context(),
-                users: users(),
-                revisions: revisions(),
-                erasures: Arc::clone(&erasures),
-                events,
-                control: Arc::clone(&self.control),
-                decisions: self.build_decision_finder(config, offload),
-                event_scans: ScanQueue::new(offload),
-            }),
+            events,
+            users: Arc::clone(&user_service),
             erasures,
             items,
             operator: Arc::new(OperatorService {
                 cluster: Arc::clone(&cluster),
                 statements: Arc::clone(&law.rollout),
+                upkeep,
+                users: user_service,
             }),
             cluster,
             law,
             training: Arc::new(self.build_training_service()),
+        }
+    }
+
+    fn build_erasure_service(&self) -> ErasureService {
+        ErasureService {
+            context: Arc::clone(&self.context),
+            users: Arc::clone(&self.users),
+            revisions: Arc::clone(&self.revisions),
+            mesh: Arc::clone(&self.mesh),
+            learning: Arc::clone(&self.learning),
+            buffer: Arc::clone(&self.event_buffer),
+            slice_erasures: SliceErasureQueue::default(),
+            upkeep: Arc::clone(&self.machine.upkeep),
+        }
+    }
+
+    fn build_upkeep(
+        self: &Arc<Self>,
+        erasures: &Arc<ErasureService>,
+        running: &RunningGroups,
+        backup: Option<BackupStore>,
+    ) -> Upkeep {
+        let (backup, log) =
+            (backup.zip(self.machine.config.storage.backup.clone()), || running.log.clone());
+        Upkeep {
+            parts: Arc::clone(self),
+            erasures: Arc::clone(erasures),
+            backup: backup.map(|(store, settings)| {
+                Arc::new(BackupWriter::new(Arc::clone(self), store, settings, log()))
+            }),
+            log: log(),
+            dir: running.store.data_dir().clone(),
         }
     }
 
@@ -132,6 +162,7 @@ impl NodeComponents {
         DecisionFinder {
             users: Arc::clone(&self.users),
             mesh: Arc::clone(&self.mesh),
+            control: Arc::clone(&self.control),
             dir: config.data_dir.join(DECISIONS_DIR),
             scans: ScanQueue::new(offload),
         }
@@ -229,6 +260,7 @@ impl StartContext<'_> {
             offload: self.environment.offload,
             key_offers: KeyOffers::default(),
             update_counter: Arc::default(),
+            are_lists_wanted: false.into(),
             settings: self.config.learning.clone(),
         })
     }

@@ -23,6 +23,9 @@ use crate::event_buffer::BufferError;
 /// An error that keeps a node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The place of the backup can't be used.
+    #[error(transparent)]
+    Backup(#[from] crate::backup::BackupError),
     /// The file with the first policy keys can't be used.
     #[error("{}: {problem}", path.display())]
     Owners {
@@ -145,7 +148,7 @@ impl StartError {
             | Self::UnknownDomain(_)
             | Self::WrongKeys { .. } => ErrorKind::Invalid,
             Self::Bind { .. } | Self::Socket(_) => ErrorKind::Unavailable,
-            Self::Raft { .. } | Self::Decisions(_) => ErrorKind::Broken,
+            Self::Raft { .. } | Self::Decisions(_) | Self::Backup(_) => ErrorKind::Broken,
         }
     }
 }

@@ -24,7 +24,6 @@ use bailiwick_raft::store::machine::{StateMachine, StateReader};
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
-use prometheus_client::metrics::histogram::Histogram;
 
 use super::assemble::ServiceKeys;
 use super::error::StartError;
@@ -38,6 +37,7 @@ use crate::config::NodeConfig;
 use crate::control::{ControlMachine, ControlState, check_command_version};
 use crate::crypto::keys::receipt_public_key;
 use crate::crypto::{KeyRing, SecretKey};
+use crate::decision_log::folder::{DECISIONS_DIR, add_member};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
 use crate::machine::LocalMachine;
 use crate::peer_rpc::{PeerNetworkFactory, PeerRpcHandler};
@@ -59,7 +59,7 @@ pub(super) struct RunningGroups {
     pub(super) store: StateStore,
     pub(super) offload: BlockingExecutor,
     pub(super) hello_builder: HelloBuilder,
-    pub(super) sync_seconds: Histogram,
+    pub(super) log: WriteAheadLog,
     pub(super) rpc_handler: Arc<PeerRpcHandler>,
     /// The newest log version that this node applies.
     pub(super) log_version: LogVersion,
@@ -75,11 +75,11 @@ impl RunningGroups {
         }
     }
 
-    /// Makes the applied state durable, so that the next start need not replay the log.
+    /// Flushes the applied state, so that the next start need not replay the log.
     pub(super) async fn flush_store(&self) {
         let store = self.store.clone();
-        if let Ok(Err(error)) = self.offload.call(move || store.write_checkpoint()).await {
-            tracing::warn!(%error, "the last checkpoint was not written");
+        if let Ok(Err(error)) = self.offload.call(move || store.flush()).await {
+            tracing::warn!(%error, "the applied state was not flushed");
         }
     }
 }
@@ -100,14 +100,14 @@ pub(super) struct StartContext<'a> {
 struct NodeStorage {
     dir: DataDir,
     store: StateStore,
-    sync_seconds: Histogram,
+    log: WriteAheadLog,
 }
 
 /// A group before its Raft runs.
-struct OpenedGroup {
+pub(crate) struct OpenedGroup {
     id: GroupId,
-    log: GroupLog,
-    machine: GroupStateMachine,
+    pub(crate) log: GroupLog,
+    pub(crate) machine: GroupStateMachine,
 }
 
 /// The in-memory views that the state machines derive from their rows and share with the services.
@@ -169,16 +169,20 @@ impl StartContext<'_> {
         let incoming = self.build_rpc_handler(&derived, &statuses, Arc::clone(&hello));
         self.mesh.serve(incoming.clone());
         let groups = self.start_groups(&disk, &derived, opened, &statuses).await?;
+        self.machine.upkeep.load_clean_mark();
         // From here on, the handler accepts Raft messages.
         let _ = incoming.groups.set(Arc::new(groups.clone()));
         let components = self.build_components(keys, verifier, derived, &groups, statuses)?;
+        let decisions = self.config.data_dir.join(DECISIONS_DIR);
+        add_member(&decisions, &self.identity.name, disk.dir.raft_id())
+            .map_err(StoreError::io("write to", decisions))?;
         let offload = self.environment.offload;
         let running = RunningGroups {
             groups,
             store: disk.store,
             offload,
             hello_builder: hello,
-            sync_seconds: disk.sync_seconds,
+            log: disk.log,
             rpc_handler: incoming,
             log_version: self.environment.log_version,
         };
@@ -203,10 +207,7 @@ impl StartContext<'_> {
 
     /// Returns the groups that this node is a member of, or waits to join.
     fn group_ids(&self) -> Vec<GroupId> {
-        let domain = &self.identity.domain;
-        let users = (0..self.config.users_groups)
-            .map(|number| GroupId::Users { domain: domain.clone(), number });
-        [GroupId::Control, GroupId::Catalog(0)].into_iter().chain(users).collect()
+        self.config.list_groups(&self.identity.domain)
     }
 
     fn build_views(&self, ring: &Arc<dyn KeyRing>) -> Result<DerivedViews, StartError> {
@@ -232,24 +233,18 @@ impl StartContext<'_> {
     }
 
     fn build_state_machine(derived: &DerivedViews, id: &GroupId) -> Arc<dyn StateMachine> {
-        let refusals = Arc::clone(&derived.refusals);
-        match id {
-            GroupId::Control => {
-                Arc::new(ControlMachine::new(Arc::clone(&derived.control), refusals))
+        match derived.users.iter().find(|(cipher, _)| cipher.group() == id) {
+            Some((cipher, popularity)) => {
+                Arc::new(UsersMachine::new(Arc::clone(cipher), Arc::clone(popularity)))
             }
-            GroupId::Catalog(_) => {
-                let catalog = CatalogMachine::new(Arc::clone(&derived.catalog));
-                Arc::new(ProofCheckingMachine { group: id.clone(), catalog, refusals })
-            }
-            GroupId::Users { number, .. } => {
-                // INVARIANT: `derived.users` has one entry per users group, in the order of their numbers.
-                let views = derived.users.get(usize::from(*number)).or(derived.users.first());
-                let (cipher, popularity) = views.map_or_else(
-                    || unreachable!("a users group has its cipher"),
-                    |(cipher, popularity)| (Arc::clone(cipher), Arc::clone(popularity)),
-                );
-                Arc::new(UsersMachine::new(cipher, popularity))
-            }
+            None => build_wide_machine(
+                id,
+                (
+                    Arc::clone(&derived.control),
+                    Arc::clone(&derived.catalog),
+                    Arc::clone(&derived.refusals),
+                ),
+            ),
         }
     }
 
@@ -301,15 +296,14 @@ impl StartContext<'_> {
                 .into_iter()
                 .map(|(id, machine)| open_group(&log, &store, (id, machine), log_version, offload))
                 .collect();
-            Ok::<_, StartError>((
-                NodeStorage { dir, store, sync_seconds: log.sync_seconds() },
-                log,
-                opened?,
-            ))
+            Ok::<_, StartError>((NodeStorage { dir, store, log }, opened?))
         });
-        let (disk, log, opened) = opened.await.map_err(StartError::Socket)??;
+        let (disk, opened) = opened.await.map_err(StartError::Socket)??;
         if let LogDriver::Simulated(pace) = &self.environment.log_driver {
-            self.tasks.spawn_cancellable("log writer", run_simulated_writer(log, Arc::clone(pace)));
+            self.tasks.spawn_cancellable(
+                "log writer",
+                run_simulated_writer(disk.log.clone(), Arc::clone(pace)),
+            );
         }
         Ok((disk, opened))
     }
@@ -333,8 +327,12 @@ impl StartContext<'_> {
                 Arc::clone(&self.signer),
             );
             let raft_id = disk.dir.raft_id();
-            let config = config::build_raft_config(&id, self.config.snapshot_every)
+            let mut config = config::build_raft_config(&id, self.config.snapshot_every)
                 .map_err(|error| raft_error(&id, &error))?;
+            if self.config.storage.backup.is_some() {
+                // The backup purges the log once it has the entries.
+                config.max_in_snapshot_log_to_keep = u64::MAX;
+            }
             let raft = Raft::new(raft_id, Arc::new(config), factory, log, machine.clone()).await;
             let raft = raft.map_err(|error| raft_error(&id, &error))?;
             let mesh = Arc::clone(&self.mesh);
@@ -346,7 +344,22 @@ impl StartContext<'_> {
     }
 }
 
-fn open_group(
+/// Builds the state machine of a group that spans domains.
+pub(crate) fn build_wide_machine(
+    id: &GroupId,
+    (control, catalog, refusals): (Arc<ControlState>, Arc<ItemCatalog>, Arc<RefusalCounters>),
+) -> Arc<dyn StateMachine> {
+    match id {
+        GroupId::Control => Arc::new(ControlMachine::new(control, refusals)),
+        _ => Arc::new(ProofCheckingMachine {
+            group: id.clone(),
+            catalog: CatalogMachine::new(catalog),
+            refusals,
+        }),
+    }
+}
+
+pub(crate) fn open_group(
     log: &WriteAheadLog,
     store: &StateStore,
     (id, machine): (GroupId, Arc<dyn StateMachine>),

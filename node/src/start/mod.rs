@@ -10,7 +10,7 @@ mod edge;
 mod error;
 mod failure;
 mod greeting;
-mod groups;
+pub(crate) mod groups;
 mod pack_files;
 mod registration;
 mod routes;
@@ -37,6 +37,8 @@ pub use failure::explain_start_failure;
 pub use groups::AdvertisedAddresses;
 pub use routes::NodeServices;
 
+use crate::backup::BackupRound;
+use crate::backup::{BackupSettings, BackupStore};
 use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
 use crate::crypto::{KeyRing as _, keys};
@@ -142,13 +144,18 @@ impl NodeCore {
             addresses: &addresses,
             environment: &environment,
         };
+        let open_backup = |it: &BackupSettings| {
+            BackupStore::open(&it.place, &identity.domain, &domain_keys.domain_secret)
+        };
+        let backup = config.storage.backup.as_ref().map(open_backup).transpose()?;
         let keys = ServiceKeys {
             domain_secret: domain_keys.domain_secret,
             receipt_seed: &domain_keys.receipt_seed,
             cluster_key: &cluster_key,
         };
         let (components, running) = opening.open_groups(keys, verifier).await?;
-        let services = Arc::new(components.build_services(config, environment.offload));
+        let components = Arc::new(components);
+        let services = Arc::new(components.build_services(config, &running, backup));
         let peer_calls = PeerCallHandler {
             users: Arc::clone(&services.users),
             erasures: Arc::clone(&services.erasures),
@@ -159,7 +166,7 @@ impl NodeCore {
         };
         // Until here, peers that call get an answer to call again later.
         let _ = running.rpc_handler.services.set(Arc::new(peer_calls));
-        let core = Self { components: Arc::new(components), services, running, tasks };
+        let core = Self { components, services, running, tasks };
         core.start_tasks(config, &addresses, registration);
         Ok(core)
     }
@@ -182,7 +189,7 @@ impl NodeCore {
         &self.running.groups
     }
 
-    /// Ends without a last checkpoint and with nothing said to anyone: a crash, if disk and network were taken
+    /// Ends without a last flush and with nothing said to anyone: a crash, if disk and network were taken
     /// away before.
     pub async fn crash(&self) {
         self.tasks.shutdown(CRASH_TIMEOUT).await;
@@ -190,10 +197,13 @@ impl NodeCore {
         self.components.mesh.shutdown(CRASH_TIMEOUT).await;
     }
 
-    /// Stops within about `grace`, in order: leadership, groups, peers, background work, stores.
+    /// Stops within about `grace`, in order: backup, leadership, groups, peers, background work, stores.
     pub async fn stop(&self, grace: Duration) {
         let name = &self.components.context.identity.name;
         tracing::info!(node = %name, "stopping: groups");
+        if let Some(backup) = &self.services.operator.upkeep.backup {
+            let _ = tokio::time::timeout(grace / 4, backup.copy_all(BackupRound::Last)).await;
+        }
         let view = self.components.control.view();
         let handovers =
             self.groups().iter().map(|group| group.hand_over(|heir| !view.should_rest(heir)));

@@ -126,6 +126,19 @@ impl NodeCore {
         tasks.spawn_cancellable("problems", Arc::clone(&services.cluster).log_problems());
         tasks.spawn_cancellable("epochs", agree_on_epoch(Arc::clone(&services.cluster)));
         tasks.spawn_cancellable("revocations", Arc::clone(&services.operator).follow_ledger());
+        let upkeep = || Arc::clone(&services.operator.upkeep);
+        tasks.spawn_cancellable("expiry", upkeep().maintain_expiry());
+        tasks.spawn_cancellable("rewrite", upkeep().maintain_files());
+        tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
+        if let Some(backup) = &upkeep().backup {
+            tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain(None));
+            for group in parts.groups.iter() {
+                tasks.spawn_cancellable(
+                    format!("backup of {}", group.id()),
+                    Arc::clone(backup).maintain(Some(Arc::clone(group))),
+                );
+            }
+        }
         let Some(certificates) = parts.machine.certificates.clone() else { return };
         tasks.spawn_cancellable("certificates", certificates.maintain());
         tasks.spawn_cancellable("issuer", Arc::clone(&services.operator).maintain_issuer());

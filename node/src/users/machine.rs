@@ -7,7 +7,7 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine, StateView};
 use prost::Message as _;
 
-use super::commands::apply::apply_command;
+use super::commands::apply::{AppliedPart, apply_command};
 use super::popular::ItemPopularity;
 use super::rows::outcome::{ApplyError, CommandOutcome};
 use super::rows::row_cipher::RowCipher;
@@ -17,13 +17,20 @@ use super::rows::row_cipher::RowCipher;
 pub struct UsersMachine {
     cipher: Arc<RowCipher>,
     popularity: Arc<ItemPopularity>,
+    part: AppliedPart,
 }
 
 impl UsersMachine {
     /// Creates a machine that seals and opens rows with `cipher` and keeps `popularity` up to date.
     #[must_use]
     pub fn new(cipher: Arc<RowCipher>, popularity: Arc<ItemPopularity>) -> Self {
-        Self { cipher, popularity }
+        Self { cipher, popularity, part: AppliedPart::All }
+    }
+
+    /// Returns the machine that applies only a part of the log.
+    #[must_use]
+    pub fn with_part(self, part: AppliedPart) -> Self {
+        Self { part, ..self }
     }
 
     fn try_apply(
@@ -32,9 +39,9 @@ impl UsersMachine {
         command: &[u8],
         view: &mut StateView<'_>,
     ) -> Result<UsersOutcome, ApplyError> {
-        let (writes, outcome) = apply_command(&self.cipher, at, command, view)?;
+        let (writes, outcome) = apply_command(&self.cipher, at, command, view, self.part)?;
         writes.commit(view)?;
-        Ok(outcome.into())
+        Ok(outcome?.into())
     }
 }
 
@@ -46,6 +53,8 @@ impl From<CommandOutcome> for UsersOutcome {
             past: outcome.erased,
             undone: outcome.undone,
             unmatched: outcome.unmatched,
+            is_unfinished: outcome.is_unfinished,
+            damaged: outcome.damaged,
             consent: outcome.consent.map(|state| state.to_row()),
             ..Self::default()
         }

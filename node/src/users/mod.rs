@@ -19,6 +19,7 @@ pub(crate) mod testing;
 mod tests;
 
 pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
+pub use commands::apply::AppliedPart;
 pub use commands::builder::{
     CommandBuildError, CommandBuilder, CommandTime, UserErasure, check_command,
 };
@@ -33,6 +34,7 @@ pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
 pub use rows::counters::CountingPolicy;
 pub use rows::event::{EventKind, UserEvent, check_events};
 pub use rows::facts::StoredRequestFacts;
+pub use rows::head::RetentionLimits;
 pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;

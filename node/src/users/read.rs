@@ -1,15 +1,17 @@
 //! Functions that read a user's rows from the local replica. Their results are pinned to the domain.
 
 mod counts;
+mod erasures;
 mod event_pages;
+mod scan;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, ConsentRow, ErasedLearning, ErasureRow, FactsRow, InterestsRow, ProfileRow,
-    SaltRow, SlicesRow, TombstoneRow, WrappedKey,
+    self, BlocksRow, FactsRow, InterestsRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow,
+    WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -17,16 +19,20 @@ use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 
 pub use self::counts::{GroupCount, GroupCounts, read_counts};
+pub use self::erasures::{
+    ErasureCounts, ErasureProgress, are_marks_expired, count_erased_since, list_erasures,
+    read_erasure, read_refused_index,
+};
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
+pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
 use super::KnownUser;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
+use super::rows::head::UserHead;
 use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
-use super::rows::schema::erasure_row_key;
 use super::rows::schema::{UsersRowKind, VersionedRow};
-use super::rows::tombstone;
 use super::rows::tombstone::{ErasureRecord, tombstone_key};
 use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
 
@@ -134,25 +140,6 @@ pub struct TrainingProfile {
     pub profile: UserProfile,
 }
 
-/// Lists the keys of the group's users in key order, beginning after the key `after`. Returns at most `limit`
-/// keys.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn list_user_keys(
-    reader: &StateReader,
-    after: Option<&UserKey>,
-    limit: usize,
-) -> Result<Vec<UserKey>, UserReadError> {
-    let prefix = UsersRowKind::Key.row_key(DEFAULT_TENANT, &[]);
-    let after = after.map(|user| UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user));
-    let rows = reader.scan_prefix(&prefix, after.as_deref(), limit)?;
-    let key = |row: &bailiwick_raft::store::rows::KeyValue| {
-        row.key.get(prefix.len()..)?.try_into().ok().map(UserKey::from_bytes)
-    };
-    Ok(rows.iter().filter_map(key).collect())
-}
-
 /// Reads the data of a user for training. Returns `None` if the user is unknown, or if no app has sent the
 /// facts that decide about training.
 ///
@@ -163,12 +150,46 @@ pub fn read_training_profile(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
-    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
-    let Some(facts) = rows.read_facts()? else { return Ok(None) };
-    let profile =
-        rows.read_row::<ProfileRow>(UsersRowKind::Profile)?.unwrap_or_default().try_into()?;
-    let found = TrainingProfile { consent: rows.read_consent()?, facts, profile };
-    Ok(Some(Pinned::new(cipher.home().clone(), found)))
+    UserRows::open(reader, cipher, user)?.map_or(Ok(None), UserRows::into_training_profile)
+}
+
+/// The names of a user in the decision log.
+pub struct DecisionSubjects {
+    /// The name in new records. It is made with the user's data key, if there is one, so an erasure unlinks them.
+    pub current: [u8; 8],
+    /// The name in the records from before anything was stored.
+    pub unstored: [u8; 8],
+}
+
+/// Derives the names of a user in the decision log.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_decision_subjects(
+    reader: &StateReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<DecisionSubjects, UserReadError> {
+    let shorten = |hash: &[u8]| hash.first_chunk().copied().unwrap_or_default();
+    let key = read_wrapped_key(reader, user)?
+        .map(|wrapped| cipher.unwrap_data_key(user, &wrapped))
+        .transpose()?;
+    let unstored = shorten(user.as_bytes());
+    Ok(DecisionSubjects {
+        current: key.map_or(unstored, |key| shorten(&key.keyed_hash("decisions", &[]))),
+        unstored,
+    })
+}
+
+/// Reads the time at which the user's rows were last erased, by the leader's clock.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_unlinked_at(
+    reader: &StateReader,
+    user: &UserKey,
+) -> Result<Option<UnixMillis>, UserReadError> {
+    Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.erased_ms)))
 }
 
 /// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
@@ -237,26 +258,11 @@ pub fn read_user(
             .read_row::<InterestsRow>(UsersRowKind::Interests)?
             .unwrap_or_default()
             .into(),
-        profile: rows
-            .read_row::<ProfileRow>(UsersRowKind::Profile)?
-            .unwrap_or_default()
-            .try_into()?,
         slices: rows.read_slices()?,
         blocked_items: rows.read_blocked_items()?,
+        profile: rows.head.profile.try_into()?,
     };
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
-}
-
-/// Reads all stored events of the user, oldest first.
-#[cfg(test)]
-pub(super) fn read_events(
-    reader: &StateReader,
-    cipher: &RowCipher,
-    user: &UserKey,
-) -> Result<Pinned<Vec<super::UserEvent>>, UserReadError> {
-    Ok(EventReader::open(reader, cipher, user)?
-        .read_by_time(None, usize::MAX)?
-        .map(|page| page.events))
 }
 
 /// Reads the user's wrapped data key, if there is one.
@@ -276,90 +282,6 @@ pub(super) fn read_erasure_record(
     now: UnixMillis,
 ) -> Result<ErasureRecord, UserReadError> {
     Ok(ErasureRecord::from_row(cipher, user, read_tombstone(reader, user)?, now)?)
-}
-
-/// The progress of an erasure. It names no user.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ErasureProgress {
-    /// The time of the request.
-    pub asked_at: UnixMillis,
-    /// The time at which the erasure was applied, by the leader's clock.
-    pub erased_at: UnixMillis,
-    /// The index of the erasure in the group's log.
-    pub log_index: u64,
-    /// The newest epoch under which the user's data key may have been wrapped.
-    pub epoch: u32,
-    /// The other domains that held a slice, with the time at which each erased it.
-    pub slices: Vec<(DomainId, Option<UnixMillis>)>,
-    /// Those of these domains that are asked as possible former homes.
-    pub former_homes: Vec<DomainId>,
-    /// The hash of the receipt's id and the user's key. It proves whose receipt this is.
-    pub holder_hash: Vec<u8>,
-}
-
-/// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn read_erasure(
-    reader: &StateReader,
-    receipt: &[u8; 32],
-) -> Result<Option<ErasureProgress>, UserReadError> {
-    let Some(row) = reader.get(&erasure_row_key(receipt))? else { return Ok(None) };
-    let row: ErasureRow = decode_row(&row)?;
-    let slice = |slice: store::SliceErasure| {
-        let erased = Some(UnixMillis(slice.erased_ms)).filter(|at| at.0 > 0);
-        Ok::<_, IdError>((DomainId::new(slice.domain)?, erased))
-    };
-    let former_homes = row.slices.iter().filter(|slice| slice.is_former_home);
-    Ok(Some(ErasureProgress {
-        former_homes: former_homes.map(|slice| slice.domain.parse()).collect::<Result<_, _>>()?,
-        asked_at: UnixMillis(row.asked_ms),
-        erased_at: UnixMillis(row.erased_ms),
-        log_index: row.log_index,
-        epoch: row.epoch,
-        slices: row.slices.into_iter().map(slice).collect::<Result<_, _>>()?,
-        holder_hash: row.holder,
-    }))
-}
-
-/// The number of users erased since a given time whose data may be in training sums.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ErasureCounts {
-    /// Users whose data training was allowed to use when they asked for erasure.
-    pub trained_on: u32,
-    /// Users with interactions whose data training was not allowed to use when they asked.
-    pub maybe_trained_on: u32,
-}
-
-/// Counts the users erased since a given time.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn count_erased_since(
-    reader: &StateReader,
-    since: UnixMillis,
-) -> Result<ErasureCounts, UserReadError> {
-    let mut found = ErasureCounts::default();
-    for (_, value) in scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))? {
-        let row: ErasureRow = decode_row(&value)?;
-        let count = match row.learning() {
-            _ if row.erased_ms <= since.0 => continue,
-            ErasedLearning::No => continue,
-            ErasedLearning::Perhaps => &mut found.maybe_trained_on,
-            ErasedLearning::Yes => &mut found.trained_on,
-        };
-        *count = count.saturating_add(1);
-    }
-    Ok(found)
-}
-
-/// Returns whether the marks that an erasure at the time `erased` left have expired.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn are_marks_expired(reader: &StateReader, erased: UnixMillis) -> Result<bool, UserReadError> {
-    Ok(read_salt(reader)?.is_none_or(|row| tombstone::marks_expired(row.day, erased)))
 }
 
 /// Reads all rows under a prefix.
@@ -388,6 +310,8 @@ struct UserRows<'a> {
     cipher: &'a RowCipher,
     person: UserKey,
     key: DataKey,
+    /// For a user from before log version 10, it is put together from several rows.
+    head: UserHead,
 }
 
 impl<'a> UserRows<'a> {
@@ -396,9 +320,45 @@ impl<'a> UserRows<'a> {
         cipher: &'a RowCipher,
         user: &UserKey,
     ) -> Result<Option<Self>, UserReadError> {
-        let Some(wrapped) = read_wrapped_key(reader, user)? else { return Ok(None) };
-        let key = cipher.unwrap_data_key(user, &wrapped)?;
-        Ok(Some(Self { reader, cipher, person: *user, key }))
+        let row = reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?;
+        row.map_or(Ok(None), |row| Self::from_key_row(reader, cipher, user, &row))
+    }
+
+    fn from_key_row(
+        reader: &'a StateReader,
+        cipher: &'a RowCipher,
+        user: &UserKey,
+        row: &[u8],
+    ) -> Result<Option<Self>, UserReadError> {
+        let (_, key, head) = cipher.open_key_row(user, row, false)?;
+        let mut rows = Self { reader, cipher, person: *user, key, head: UserHead::default() };
+        if let Some(head) = head {
+            return Ok(Some(Self { head, ..rows }));
+        }
+        rows.head = UserHead {
+            consent: rows.read_row(UsersRowKind::Consent)?,
+            facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
+            profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
+            has_event_rows: true,
+            ..UserHead::default()
+        };
+        // A conversion between these reads would look like a user who never refused.
+        match reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?.as_deref()
+            == Some(row)
+        {
+            true => Ok(Some(rows)),
+            false => Self::open(reader, cipher, user),
+        }
+    }
+
+    fn into_training_profile(self) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
+        let Some(facts) = self.read_facts()? else { return Ok(None) };
+        let found = TrainingProfile {
+            consent: self.read_consent()?,
+            facts,
+            profile: self.head.profile.try_into()?,
+        };
+        Ok(Some(Pinned::new(self.cipher.home().clone(), found)))
     }
 
     fn read_row<M: VersionedRow>(&self, kind: UsersRowKind) -> Result<Option<M>, UserReadError> {
@@ -412,13 +372,11 @@ impl<'a> UserRows<'a> {
     }
 
     fn read_consent(&self) -> Result<ConsentState, UserReadError> {
-        let row: Option<ConsentRow> = self.read_row(UsersRowKind::Consent)?;
-        Ok(row.as_ref().map(ConsentState::from_row).transpose()?.unwrap_or_default())
+        Ok(self.head.consent.as_ref().map(ConsentState::from_row).transpose()?.unwrap_or_default())
     }
 
     fn read_facts(&self) -> Result<Option<StoredRequestFacts>, UserReadError> {
-        let row: Option<FactsRow> = self.read_row(UsersRowKind::Facts)?;
-        row.and_then(|row| row.facts).as_ref().map(StoredRequestFacts::from_proto).transpose()
+        self.head.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
     }
 
     fn read_slices(&self) -> Result<Vec<DomainId>, UserReadError> {

@@ -161,6 +161,14 @@ impl UsersReplica {
         Some(found.into_local(&LocalDomain::from_certificate(self.cipher.home().clone())).unwrap())
     }
 
+    /// Returns a user's events in the order of time.
+    pub(crate) fn read_events(&self, subject: &str) -> Vec<UserEvent> {
+        let found = read::EventReader::open(&self.reader(), &self.cipher, &test_user_key(subject))
+            .and_then(|events| events.read_by_time(None, usize::MAX));
+        let home = LocalDomain::from_certificate(self.cipher.home().clone());
+        found.unwrap().into_local(&home).unwrap().events
+    }
+
     pub(crate) fn all_rows(&self) -> Vec<KeyValue> {
         self.reader().scan_prefix(&[], None, usize::MAX).unwrap()
     }

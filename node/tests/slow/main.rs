@@ -12,5 +12,6 @@
 mod cluster;
 mod last_word;
 mod learning;
+mod retention;
 mod shipping;
 mod world;

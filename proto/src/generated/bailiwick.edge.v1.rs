@@ -540,7 +540,10 @@ pub struct KnownNode {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Operation {
-    #[prost(oneof = "operation::Action", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "operation::Action",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+    )]
     pub action: ::core::option::Option<operation::Action>,
 }
 /// Nested message and enum types in `Operation`.
@@ -572,10 +575,28 @@ pub mod operation {
         /// The text of `owners.toml`. Its part for the node's domain goes into the ledger, unless that has policy keys.
         #[prost(string, tag = "11")]
         StateOwners(::prost::alloc::string::String),
+        /// Says how much would expire now.
+        #[prost(bool, tag = "12")]
+        CountDue(bool),
+        /// Scans the groups that the node leads. True accepts a clock that has jumped since the last scan.
+        #[prost(bool, tag = "13")]
+        Expire(bool),
+        /// Rewrites the node's files, and ends when they are clean.
+        #[prost(bool, tag = "14")]
+        Rewrite(bool),
+        /// Copies the decision log of the node with this name.
+        #[prost(string, tag = "15")]
+        AdoptDecisions(::prost::alloc::string::String),
+        #[prost(enumeration = "super::BackupOrder", tag = "16")]
+        Backup(i32),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OperationAnswer {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OperationAnswer {
+    /// The result in words.
+    #[prost(string, repeated, tag = "1")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 /// Makes the node the only voter of a group that has lost its quorum.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOver {
@@ -689,6 +710,57 @@ pub struct Founding {
     /// The content of owners.toml.
     #[prost(string, tag = "5")]
     pub owners: ::prost::alloc::string::String,
+    /// If present, the node founds nothing. It restores the lost domain from its backup.
+    #[prost(message, optional, tag = "6")]
+    pub restore: ::core::option::Option<RestoreOrder>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreOrder {
+    /// The domain was lost by then. If the backup is newer, the domain lives, and nothing is restored.
+    #[prost(int64, optional, tag = "1")]
+    pub lost_ms: ::core::option::Option<i64>,
+    /// Items and users are restored as of this time. Later erasures, choices, blocks and law still hold.
+    #[prost(int64, optional, tag = "2")]
+    pub until_ms: ::core::option::Option<i64>,
+    /// Also restores the groups that span domains, although the cluster had other domains.
+    #[prost(bool, tag = "3")]
+    pub whole_cluster: bool,
+    /// Goes on without the objects that are damaged.
+    #[prost(bool, tag = "4")]
+    pub skips_damage: bool,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BackupOrder {
+    List = 0,
+    Verify = 1,
+    Now = 2,
+    /// The same, but it takes nothing in the backup for granted.
+    Anew = 3,
+}
+impl BackupOrder {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::List => "BACKUP_ORDER_LIST",
+            Self::Verify => "BACKUP_ORDER_VERIFY",
+            Self::Now => "BACKUP_ORDER_NOW",
+            Self::Anew => "BACKUP_ORDER_ANEW",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BACKUP_ORDER_LIST" => Some(Self::List),
+            "BACKUP_ORDER_VERIFY" => Some(Self::Verify),
+            "BACKUP_ORDER_NOW" => Some(Self::Now),
+            "BACKUP_ORDER_ANEW" => Some(Self::Anew),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod operations_client {

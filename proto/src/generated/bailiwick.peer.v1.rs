@@ -186,12 +186,29 @@ pub struct ErasureAnswer {
     /// True if the node's buffer has events from before the erasure. They may be the erased user's.
     #[prost(bool, tag = "3")]
     pub waits: bool,
-    /// True if the group's marks are from a later day than any mark of the erased user.
+    /// True if the group has no mark of the days up to that after the erasure.
     #[prost(bool, tag = "4")]
     pub unmarked: bool,
     /// The oldest epoch for which the node has a key.
     #[prost(uint32, tag = "5")]
     pub epoch: u32,
+    /// No file of the node holds what was deleted up to this log index.
+    #[prost(uint64, tag = "6")]
+    pub clean_index: u64,
+    /// The time by which the node's next rewrite should end.
+    #[prost(int64, optional, tag = "7")]
+    pub rewritten_by_ms: ::core::option::Option<i64>,
+    /// If a backup may still hold the user: the time by which it should be gone.
+    #[prost(int64, optional, tag = "8")]
+    pub backed_up_until_ms: ::core::option::Option<i64>,
+}
+/// Asks a node of the same domain for a part of a file of its decision log. Without a name, for the list of files.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecisionFileRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
 }
 /// Tells a domain to erase its visitor slice of the token's user. The user's home has already erased its own data.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -208,6 +225,18 @@ pub struct SliceErasureRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasureAnswer {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SliceFilesRequest {
+    /// As in the SliceErasureRequest.
+    #[prost(bytes = "vec", tag = "1")]
+    pub receipt: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SliceFilesAnswer {
+    /// True if no file of the domain's members, and no backup, holds the slice.
+    #[prost(bool, tag = "1")]
+    pub is_clean: bool,
+}
 /// Asks a former home for the data of the token's user. Only the home that the token names may ask.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HandoverRequest {

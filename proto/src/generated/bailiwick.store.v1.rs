@@ -923,7 +923,7 @@ pub struct ItemRow {
     #[prost(message, repeated, tag = "20")]
     pub skus: ::prost::alloc::vec::Vec<StoredSku>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersCommand {
     #[prost(uint32, tag = "1")]
     pub format: u32,
@@ -932,12 +932,12 @@ pub struct UsersCommand {
     pub at_ms: i64,
     #[prost(uint32, tag = "3")]
     pub tenant: u32,
-    #[prost(oneof = "users_command::Change", tags = "4, 5, 6, 7")]
+    #[prost(oneof = "users_command::Change", tags = "4, 5, 6, 7, 8")]
     pub change: ::core::option::Option<users_command::Change>,
 }
 /// Nested message and enum types in `UsersCommand`.
 pub mod users_command {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Change {
         #[prost(message, tag = "4")]
         Person(super::PersonChange),
@@ -947,7 +947,50 @@ pub mod users_command {
         Erase(super::ErasePerson),
         #[prost(message, tag = "7")]
         Erased(super::NoteErased),
+        /// From log version 10 on.
+        #[prost(message, tag = "8")]
+        Expire(super::Expire),
     }
+}
+/// Deletes what is past its time, and converts users of earlier log versions. One command does a bounded amount of work.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Expire {
+    /// In the order of their keys.
+    #[prost(message, repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<ExpireUser>,
+    /// The keys of tombstones, erasures and counters. Each is judged again by the times below.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(int64, tag = "3")]
+    pub traces_before_ms: i64,
+    #[prost(int64, tag = "4")]
+    pub counters_before_ms: i64,
+    /// True for the last command of a scan. It deletes the marks of past days, and notes its time.
+    #[prost(bool, tag = "5")]
+    pub ends_scan: bool,
+    /// For the ScanRow.
+    #[prost(int64, tag = "6")]
+    pub holds_until_ms: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpireUser {
+    #[prost(bytes = "vec", tag = "1")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub events_before_ms: i64,
+    #[prost(int64, tag = "3")]
+    pub unused_before_ms: i64,
+}
+/// The time at which the group's last scan ended.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScanRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(int64, tag = "2")]
+    pub ended_ms: i64,
+    /// Until then, only an operator's order deletes something.
+    #[prost(int64, tag = "3")]
+    pub holds_until_ms: i64,
 }
 /// Changes one user's rows. `body` is a sealed PersonBody.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -994,6 +1037,9 @@ pub struct ErasePerson {
     /// From log version 9 on: `receipt` of the user's last erasure. The domains that it still waits for are asked again.
     #[prost(bytes = "vec", optional, tag = "8")]
     pub earlier_receipt: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// From log version 10 on: the days that the user's pack gives for an erasure.
+    #[prost(uint32, tag = "9")]
+    pub deadline_days: u32,
 }
 /// Records that another domain has erased its visitor slice of a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1130,6 +1176,84 @@ pub struct KeyRow {
     pub format: u32,
     #[prost(message, optional, tag = "2")]
     pub key: ::core::option::Option<WrappedKey>,
+    /// From log version 10 on: a HeadRow. Without it, consent, facts, profile and each event have rows of their own.
+    #[prost(message, optional, tag = "3")]
+    pub head: ::core::option::Option<Sealed>,
+}
+/// All that a request reads of a typical user.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HeadRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub consent: ::core::option::Option<ConsentRow>,
+    #[prost(message, optional, tag = "3")]
+    pub facts: ::core::option::Option<DecisionFacts>,
+    #[prost(message, optional, tag = "4")]
+    pub profile: ::core::option::Option<PackedProfile>,
+    /// The time of the user's last event or choice. Absent once the profile has expired.
+    #[prost(int64, optional, tag = "5")]
+    pub used_ms: ::core::option::Option<i64>,
+    /// No event in a bucket is older. Absent without buckets.
+    #[prost(int64, optional, tag = "6")]
+    pub oldest_ms: ::core::option::Option<i64>,
+    /// While an expiry is under way: the last bucket that it has read, and the oldest event up to there.
+    #[prost(uint64, optional, tag = "7")]
+    pub expired_upto: ::core::option::Option<u64>,
+    #[prost(int64, optional, tag = "8")]
+    pub expired_oldest_ms: ::core::option::Option<i64>,
+    /// True while events of earlier log versions have rows of their own.
+    #[prost(bool, tag = "9")]
+    pub has_event_rows: bool,
+    /// The key of the last such row that was converted.
+    #[prost(bytes = "vec", optional, tag = "10")]
+    pub converted_upto: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// No item of `ProfileRow.older` is older. Absent without any.
+    #[prost(int64, optional, tag = "11")]
+    pub older_ms: ::core::option::Option<i64>,
+}
+/// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PackedProfile {
+    #[prost(uint32, tag = "1")]
+    pub explicit: u32,
+    #[prost(uint32, tag = "2")]
+    pub behaviour: u32,
+    /// The items as packed texts. Those of `ProfileRow.older` come last.
+    #[prost(bytes = "vec", tag = "3")]
+    pub items: ::prost::alloc::vec::Vec<u8>,
+    /// The kind's number plus 1, or 0. Bit 4: bought again. Bit 5: has `bought_ms`. The other kinds follow from bit 6 on.
+    #[prost(uint64, repeated, tag = "4")]
+    pub kinds: ::prost::alloc::vec::Vec<u64>,
+    #[prost(float, repeated, tag = "5")]
+    pub weights: ::prost::alloc::vec::Vec<f32>,
+    /// Each time as the difference to the one before.
+    #[prost(sint64, repeated, tag = "6")]
+    pub times: ::prost::alloc::vec::Vec<i64>,
+    #[prost(int64, repeated, tag = "7")]
+    pub bought_ms: ::prost::alloc::vec::Vec<i64>,
+    /// The day on which the user was counted for the item, plus 1. 0 means not by this entry.
+    #[prost(uint32, repeated, tag = "8")]
+    pub counted_days: ::prost::alloc::vec::Vec<u32>,
+}
+/// Some events of a user, in columns, oldest first.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BucketRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// For each event, as packed texts: id, item, and where present `log_id`, `of` and `event`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub texts: ::prost::alloc::vec::Vec<u8>,
+    /// The kind's number. Bits 4 to 7: has a value, a position, a `log_id`, the target of an undo.
+    #[prost(bytes = "vec", tag = "3")]
+    pub kinds: ::prost::alloc::vec::Vec<u8>,
+    /// Each time as the difference to the one before.
+    #[prost(sint64, repeated, tag = "4")]
+    pub times: ::prost::alloc::vec::Vec<i64>,
+    #[prost(double, repeated, tag = "5")]
+    pub values: ::prost::alloc::vec::Vec<f64>,
+    #[prost(uint32, repeated, tag = "6")]
+    pub positions: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedRow {
@@ -1287,6 +1411,9 @@ pub struct TombstoneRow {
     /// From log version 9 on: the time of the last erasure that the user asked for, or 0. After a move it is not `asked_ms`.
     #[prost(int64, optional, tag = "6")]
     pub wished_ms: ::core::option::Option<i64>,
+    /// From log version 10 on: the index of the last command that was refused since it may carry the erased key.
+    #[prost(uint64, tag = "7")]
+    pub refused_index: u64,
 }
 /// The state of an erasure. It names no user.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1310,6 +1437,9 @@ pub struct ErasureRow {
     /// SHA-256 of the receipt's id and the row key.
     #[prost(bytes = "vec", tag = "8")]
     pub holder: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 10 on: the days that the user's pack gives for an erasure.
+    #[prost(uint32, tag = "9")]
+    pub deadline_days: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasure {
@@ -1377,6 +1507,12 @@ pub struct UsersOutcome {
     pub undone: u32,
     #[prost(uint32, tag = "8")]
     pub unmatched: u32,
+    /// True if an expiry has left work. The same command goes on with it.
+    #[prost(bool, tag = "9")]
+    pub is_unfinished: bool,
+    /// The buckets that an expiry has deleted, since they could not be read.
+    #[prost(uint32, tag = "10")]
+    pub damaged: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {
@@ -1505,7 +1641,7 @@ pub struct DecisionRecord {
     /// recommend, events or explored.
     #[prost(string, tag = "4")]
     pub operation: ::prost::alloc::string::String,
-    /// The user's row key, in the home domain only.
+    /// In the home domain only: 8 bytes that stand for the user. Files of releases 0.1 and 0.2 have the user's row key.
     #[prost(bytes = "vec", tag = "5")]
     pub row_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "6")]
@@ -1550,13 +1686,21 @@ pub struct DecisionRecord {
     #[prost(string, optional, tag = "23")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// A decision record, as a search reads it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DecisionOwner {
-    #[prost(int64, tag = "2")]
-    pub at_ms: i64,
-    #[prost(bytes = "vec", tag = "5")]
-    pub row_key: ::prost::alloc::vec::Vec<u8>,
+/// Some decisions in columns. Most records of a file differ only in time, id and user.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecisionBatch {
+    /// The records without these three that are new in this file. They are numbered from the file's first batch on.
+    #[prost(message, repeated, tag = "1")]
+    pub contents: ::prost::alloc::vec::Vec<DecisionRecord>,
+    /// Twice the number of each record's content, plus 1 if it names a user.
+    #[prost(uint32, repeated, tag = "2")]
+    pub numbers: ::prost::alloc::vec::Vec<u32>,
+    /// Each time as the difference to the one before in the file.
+    #[prost(sint64, repeated, tag = "3")]
+    pub times: ::prost::alloc::vec::Vec<i64>,
+    /// For each record 16 bytes of its log id, and 8 for its user.
+    #[prost(bytes = "vec", tag = "4")]
+    pub ids: ::prost::alloc::vec::Vec<u8>,
 }
 /// Asks a node of the same domain for its newest decisions about a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1573,6 +1717,20 @@ pub struct FoundDecisions {
     /// The time from which on no record is left out. 0 if the whole log was read.
     #[prost(int64, tag = "2")]
     pub since_ms: i64,
+    /// The Raft ids of the members whose logs were searched.
+    #[prost(uint64, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+}
+/// The files of a node's decision log, or a part of one of them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecisionFiles {
+    #[prost(btree_map = "string, uint64", tag = "1")]
+    pub lengths: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    #[prost(bytes = "vec", tag = "2")]
+    pub content: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExploredItem {
@@ -1593,6 +1751,69 @@ pub struct DecidedPack {
     pub version: u32,
     #[prost(string, tag = "3")]
     pub hash: ::prost::alloc::string::String,
+}
+/// The result of a node's last rewrite.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CleanMark {
+    #[prost(int64, tag = "1")]
+    pub began_ms: i64,
+    #[prost(int64, tag = "2")]
+    pub ended_ms: i64,
+    /// By group: no file of the node holds what was deleted up to this log index.
+    #[prost(btree_map = "string, uint64", tag = "3")]
+    pub indexes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+/// The content of one folder of a backup. It is written last.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupManifest {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint64, tag = "2")]
+    pub cluster_id: u64,
+    #[prost(int64, tag = "3")]
+    pub at_ms: i64,
+    /// For a group, the oldest first.
+    #[prost(message, repeated, tag = "4")]
+    pub chains: ::prost::alloc::vec::Vec<BackupChain>,
+    /// For models and decisions: the length of each file.
+    #[prost(btree_map = "string, uint64", tag = "5")]
+    pub files: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// For a group: the Raft ids of its members. A domain that was founded again has none of them.
+    #[prost(uint64, repeated, tag = "6")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+    /// For a group: the newest key epoch in use.
+    #[prost(uint32, tag = "7")]
+    pub epoch: u32,
+}
+/// A snapshot of a group, and the log after it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupChain {
+    #[prost(int64, tag = "1")]
+    pub began_ms: i64,
+    #[prost(uint64, tag = "2")]
+    pub snapshot_index: u64,
+    #[prost(uint64, tag = "3")]
+    pub snapshot_bytes: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    pub snapshot_sha256: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "5")]
+    pub last_index: u64,
+    #[prost(uint64, tag = "6")]
+    pub last_term: u64,
+    /// True if the log of the chain before reaches this one's snapshot.
+    #[prost(bool, tag = "7")]
+    pub follows: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupEntries {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// Says whether training sums contained data of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -843,7 +843,7 @@ pub struct ExportResponse {
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub decisions: ::prost::alloc::vec::Vec<LoggedDecision>,
-    /// The nodes whose decisions could not be read.
+    /// The nodes whose decisions could not be read. Those of `lost_logs` are among them.
     #[prost(string, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -855,6 +855,31 @@ pub struct ExportResponse {
     #[prost(string, optional, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next_page: ::core::option::Option<::prost::alloc::string::String>,
+    /// The nodes that were wiped or removed without handing their decisions over.
+    #[prost(string, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lost_logs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The items of the profile, newest first. They can outlive their events.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub profile: ::prost::alloc::vec::Vec<ProfileItem>,
+}
+/// The strongest or newest of a user's events about an item.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProfileItem {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item: ::prost::alloc::string::String,
+    /// Absent for an old item of which the profile keeps only the id.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub at: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A decision about a user, with the facts that it rested on.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1023,6 +1048,10 @@ pub struct ErasureReceipt {
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub not_asked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A JWS of `id`, `asked_at` and `not_asked`, signed with the domain's receipt key.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub signature: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1058,6 +1087,14 @@ pub struct Erasure {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub slices: ::prost::alloc::vec::Vec<SliceErasure>,
+    /// RFC 3339. The deadline that the user's pack sets.
+    #[prost(string, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub due_at: ::core::option::Option<::prost::alloc::string::String>,
+    /// A JWS of all other fields, signed with the domain's receipt key.
+    #[prost(string, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub signature: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The state of an erasure on one node of the user's group.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1083,7 +1120,7 @@ pub struct MemberErasure {
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreErasure {
-    /// rows, keys, counters, marks, buffer, lists, log_and_snapshots or decisions.
+    /// rows, keys, counters, marks, buffer, lists, log_and_snapshots, backups, tombstone or decisions.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub store: ::prost::alloc::string::String,
@@ -1106,6 +1143,10 @@ pub struct StoreErasure {
     #[prost(string, optional, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kept: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339. The time by which a pending or kept store should be done.
+    #[prost(string, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub until: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The state of an erasure in another domain that had a visitor slice of the user.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1115,6 +1156,7 @@ pub struct SliceErasure {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::prost::alloc::string::String,
+    /// True once the domain has erased the rows.
     #[prost(bool, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub done: bool,
@@ -1125,6 +1167,10 @@ pub struct SliceErasure {
     #[prost(string, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pending: ::core::option::Option<::prost::alloc::string::String>,
+    /// True once its files and backups no longer hold them either. The erasure waits for this.
+    #[prost(bool, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub clean: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1587,6 +1633,10 @@ pub struct NodeStatus {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// The age of the domain's last good backup, as far as the node knows one.
+    #[prost(int64, optional, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub backup_age_seconds: ::core::option::Option<i64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

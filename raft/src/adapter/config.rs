@@ -10,7 +10,7 @@ use crate::mutant::{Mutant, is_planted};
 
 /// The divisor for the entries kept behind a snapshot: one in 5 of those between two snapshots. So a follower that is
 /// a little behind needs no snapshot.
-const KEPT_ENTRIES_DIVISOR: u64 = 5;
+pub const KEPT_ENTRIES_DIVISOR: u64 = 5;
 
 /// Builds the configuration of `group`, with a snapshot every `snapshot_every` entries. Groups inside a domain have
 /// short timers. Groups that span domains have longer ones.

@@ -4,6 +4,7 @@
 //! its log is not purged, and grows. So a snapshot that can't be written is declined, and the old one stays.
 
 use std::io;
+use std::ops::Bound;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,13 +13,15 @@ use openraft::RaftSnapshotBuilder;
 
 use super::state_machine::{GroupStateMachine, GroupStateMachineInner};
 use crate::snapshot::part::PartFile;
+use crate::snapshot::table::SnapshotTable;
 use crate::snapshot::{Snapshot, SnapshotFile, SnapshotWriter};
 use crate::store::error::StoreError;
+use crate::store::rows::FIRST_KEY;
 use crate::types::{SnapshotMeta, TypeConfig};
 
 /// A snapshot up to this size is built whenever Raft asks for one.
 const SMALL_SNAPSHOT_BYTES: u64 = 64 << 20;
-/// A larger one may copy this many bytes for each byte of new commands.
+/// A larger one may copy this many bytes for each byte of new commands and changed rows.
 const COPIED_BYTES_PER_LOGGED: u64 = 4;
 
 /// Returns whether the log has grown enough to pay for a copy of the whole state. With a copy after a fixed number of
@@ -27,6 +30,9 @@ fn is_worth_copying(snapshot_bytes: u64, logged_bytes: u64) -> bool {
     snapshot_bytes <= SMALL_SNAPSHOT_BYTES
         || snapshot_bytes / COPIED_BYTES_PER_LOGGED <= logged_bytes
 }
+
+/// So many logged bytes pay for any snapshot.
+pub(super) const MANY_BYTES: u64 = u64::MAX / 2;
 
 /// Builds one snapshot of a group.
 #[derive(Debug)]
@@ -40,7 +46,7 @@ pub struct GroupSnapshotBuilder {
 enum SnapshotBuildError {
     /// The file can't be written.
     File(StoreError),
-    /// The state can't be read, or not be made durable.
+    /// The state can't be read, or not be replaced.
     State(StoreError),
 }
 
@@ -61,11 +67,11 @@ impl GroupSnapshotBuilder {
     /// Reserves the room for a snapshot. Returns `None` if the disk can't spare it, or if it is too early.
     pub(super) async fn with_reserved_room(machine: &GroupStateMachine) -> Option<Self> {
         let inner = Arc::clone(&machine.inner);
-        let snapshot_bytes = inner.snapshots.current().map_or(0, |file| file.length);
+        let snapshot_bytes = inner.state.snapshots().current().map_or(0, |table| table.file.length);
         if !is_worth_copying(snapshot_bytes, inner.logged_bytes.load(Ordering::Relaxed)) {
             return None;
         }
-        let reserve = move || inner.snapshots.reserve_part();
+        let reserve = move || inner.state.snapshots().reserve_part();
         match machine.blocking_executor().run(reserve).await {
             Ok(part) => Some(Self { machine: machine.clone(), reserved: Some(part) }),
             Err(why) => {
@@ -86,25 +92,17 @@ impl GroupStateMachineInner {
     fn build_snapshot(&self, part: PartFile) -> Result<Snapshot, SnapshotBuildError> {
         use SnapshotBuildError::{File, State};
 
-        let mut scan = self.state.start_scan();
-        let mut writer =
-            SnapshotWriter::new(part, &self.group, scan.applied_state()).map_err(File)?;
-        loop {
-            let page = scan.next_page().map_err(State)?;
-            if page.is_empty() {
-                break;
-            }
-            page.iter().try_for_each(|row| writer.push(row)).map_err(File)?;
+        let rows = self.state.freeze();
+        let state = rows.state_below_live();
+        let mut writer = SnapshotWriter::new(part, &self.group, &state).map_err(File)?;
+        for row in rows.range((Bound::Included(FIRST_KEY), Bound::Unbounded)) {
+            writer.push(&row.map_err(State)?).map_err(File)?;
         }
-        let written = writer.finish().and_then(|file| self.snapshots.make_current(file));
-        let snapshot = written.map_err(File)?;
-        let meta = scan.applied_state().snapshot_meta();
-        drop(scan);
+        let table = SnapshotTable::build(writer.finish().map_err(File)?).map_err(State)?;
+        let table = self.state.snapshots().make_current(table).map_err(File)?;
         self.logged_bytes.store(0, Ordering::Relaxed);
-        // openraft may now purge the log up to this snapshot. After the checkpoint, a restart need not load the
-        // snapshot.
-        self.parts.store.write_checkpoint().map_err(State)?;
-        Ok(Snapshot { meta, snapshot })
+        self.state.replace_frozen(Arc::clone(&table)).map_err(State)?;
+        Ok(Snapshot { meta: state.snapshot_meta(), snapshot: table.file.clone() })
     }
 
     /// Builds a snapshot that Raft can do without. If it can't be written, the result covers no entry. openraft takes
@@ -133,7 +131,7 @@ impl RaftSnapshotBuilder<TypeConfig> for GroupSnapshotBuilder {
         let build = move || {
             let built = match reserved {
                 Some(part) => inner.try_build_snapshot(part),
-                None => Ok(inner.build_snapshot(inner.snapshots.create_part()?)?),
+                None => Ok(inner.build_snapshot(inner.state.snapshots().create_part()?)?),
             };
             drop(lock);
             built

@@ -15,13 +15,14 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::Mutex;
 
 use super::log_storage::GroupLog;
-use super::snapshot_builder::GroupSnapshotBuilder;
+use super::snapshot_builder::{GroupSnapshotBuilder, MANY_BYTES};
 use crate::adapter::membership_guard::{MembershipCheck, MembershipRefusal, refusal_to_io_error};
 use crate::mutant::{Mutant, is_planted};
-use crate::snapshot::dir::{SnapshotDir, SnapshotReceiver};
+use crate::snapshot::dir::SnapshotReceiver;
+use crate::snapshot::table::SnapshotTable;
 use crate::snapshot::{Snapshot, SnapshotFile, SnapshotRows, SnapshotWriter};
 use crate::store::error::StoreError;
-use crate::store::group::{AppliedUpdate, GroupStore, check_sums, update_hash_and_count};
+use crate::store::group::{AppliedUpdate, GroupStore};
 use crate::store::machine::{
     CommandPosition, KeyValue, StateChange, StateMachine, StateReader, StateView,
 };
@@ -63,12 +64,11 @@ pub(super) struct GroupStateMachineInner {
     pub(super) group: GroupId,
     pub(super) parts: GroupParts,
     pub(super) state: GroupStore,
-    pub(super) snapshots: SnapshotDir,
     /// Held while a snapshot is built or installed, so that there is only one at a time.
     pub(super) snapshot_lock: Arc<Mutex<()>>,
     /// The number of snapshots that were not written.
     pub(super) declined_snapshots: AtomicU64,
-    /// The bytes of the commands since the last snapshot. A start knows only that they may be many.
+    /// The bytes of commands and changed rows since the last snapshot. A start knows only that they may be many.
     pub(super) logged_bytes: AtomicU64,
 }
 
@@ -80,24 +80,20 @@ impl std::fmt::Debug for GroupStateMachine {
 
 impl GroupStateMachine {
     /// Opens the state of the log's group, and checks that log and snapshot can bring it up to date.
-    /// Blocks while the snapshot is read.
+    /// Blocks on the disk.
     ///
     /// # Errors
     /// [`GroupOpenError`].
     pub fn open(parts: GroupParts, log: &GroupLog) -> Result<Self, GroupOpenError> {
         let group = log.group().clone();
         let state = parts.store.open_group(&group)?;
-        let snapshots = SnapshotDir::open(
-            &parts.store.data_dir().snapshots_path(&group),
-            parts.store.log_reserve().clone(),
+        let snapshot = state.snapshots().current().map(|table| table.state.clone());
+        reset_if_ahead(
+            &state,
+            snapshot.as_ref().and_then(|it| it.last_applied),
+            log.last_log_id(),
         )?;
-        if reset_to_snapshot(&state, &snapshots, log.last_log_id())? {
-            parts.store.write_checkpoint()?;
-        }
-        let mut found = vec![state.applied_state()];
-        if let Some(file) = snapshots.current() {
-            found.push(file.read_contents()?.1);
-        }
+        let found = Vec::from_iter([state.applied_state()].into_iter().chain(snapshot));
         for state in &found {
             (parts.membership_check)(state.membership.membership())
                 .map_err(|why| GroupOpenError::Membership { group: group.clone(), why })?;
@@ -118,10 +114,9 @@ impl GroupStateMachine {
             group,
             parts,
             state,
-            snapshots,
             snapshot_lock: Arc::new(Mutex::new(())),
             declined_snapshots: AtomicU64::new(0),
-            logged_bytes: AtomicU64::new(u64::MAX / 2),
+            logged_bytes: AtomicU64::new(MANY_BYTES),
         };
         inner.notify_full_reload()?;
         Ok(Self { inner: Arc::new(inner) })
@@ -153,6 +148,18 @@ impl GroupStateMachine {
         self.inner.declined_snapshots.load(Ordering::Relaxed)
     }
 
+    /// Lets Raft have the next snapshot that it asks for, however little has changed.
+    pub fn permit_snapshot(&self) {
+        self.inner.logged_bytes.store(MANY_BYTES, Ordering::Relaxed);
+    }
+
+    /// Returns the current snapshot.
+    #[must_use]
+    pub fn current_snapshot(&self) -> Option<Snapshot> {
+        let table = self.inner.state.snapshots().current()?;
+        Some(Snapshot { meta: table.state.snapshot_meta(), snapshot: table.file.clone() })
+    }
+
     /// Shows each row of a received snapshot to `inspect`. A fault that only the installation found would end the node.
     ///
     /// # Errors
@@ -166,10 +173,10 @@ impl GroupStateMachine {
         let mut found = AppliedState::default();
         for row in rows {
             let row = row?;
-            update_hash_and_count(&mut found, &row.key, None, Some(&row.value));
+            found.replace_row(&row.key, None, Some(&row.value));
             inspect(&row)?;
         }
-        Ok(check_sums(&found, &announced)?)
+        Ok(announced.check_rows(&found)?)
     }
 
     /// Begins a snapshot file that announces `state`. It does not become this replica's current snapshot.
@@ -180,7 +187,7 @@ impl GroupStateMachine {
         &self,
         state: &AppliedState,
     ) -> Result<SnapshotWriter, StoreError> {
-        SnapshotWriter::new(self.inner.snapshots.create_part()?, &self.inner.group, state)
+        SnapshotWriter::new(self.inner.state.snapshots().create_part()?, &self.inner.group, state)
     }
 
     /// Begins to receive a snapshot of `length` bytes from a peer.
@@ -188,7 +195,7 @@ impl GroupStateMachine {
     /// # Errors
     /// [`StoreError`] when the file can't be made, or the disk has no room for it.
     pub fn receive_snapshot(&self, length: u64) -> Result<SnapshotReceiver, StoreError> {
-        let receiver = self.inner.snapshots.receive(length);
+        let receiver = self.inner.state.snapshots().receive(length);
         receiver.inspect_err(|why| self.inner.record_declined_snapshot(why))
     }
 }
@@ -200,27 +207,20 @@ fn has_other_members(found: &[AppliedState], store: &StateStore) -> bool {
     members.any(|(id, _)| *id != own)
 }
 
-/// Returns to the snapshot if the state is ahead of both log and snapshot. Returns whether it was. The module's
-/// header gives the reason.
-fn reset_to_snapshot(
+/// Returns to the snapshot if the state is ahead of both log and snapshot. The module's header gives the reason.
+fn reset_if_ahead(
     state: &GroupStore,
-    snapshots: &SnapshotDir,
+    covered: Option<LogId>,
     last: Option<LogId>,
-) -> Result<bool, StoreError> {
-    let snapshot = snapshots.current().map(|file| file.read_contents()).transpose()?;
-    let covered = snapshot.as_ref().and_then(|(_, covered, _)| covered.last_applied);
+) -> Result<(), StoreError> {
     // openraft itself copes with a log that has votes and no entries. It purges such a log up to the state.
-    let Some(last) = last else { return Ok(false) };
+    let Some(last) = last else { return Ok(()) };
     let applied = state.applied_state().last_applied;
     if applied <= Some(last).max(covered) {
-        return Ok(false);
+        return Ok(());
     }
     tracing::warn!(group = %state.id(), ?applied, %last, "the state is ahead of the log; it is rebuilt");
-    match snapshot {
-        Some((_, covered, rows)) => state.replace_state(rows, covered)?,
-        None => state.replace_state(std::iter::empty(), AppliedState::default())?,
-    }
-    Ok(true)
+    state.reset_to_snapshot()
 }
 
 impl GroupStateMachineInner {
@@ -239,6 +239,10 @@ impl GroupStateMachineInner {
             let mut answers = Vec::new();
             let changes =
                 self.state.apply(|view| self.fill_batch(view, &mut items, &mut answers))?;
+            let bytes = changes
+                .iter()
+                .map(|(key, value)| key.len() + value.as_ref().map_or(0, |it| it.len()));
+            self.logged_bytes.fetch_add(bytes.sum::<usize>() as u64, Ordering::Relaxed);
             let applied = self.state.applied_state().applied_index();
             self.parts.machine.on_applied(StateChange::Batch(&changes), applied)?;
             self.state.publish_applied_index();
@@ -331,14 +335,11 @@ impl GroupStateMachineInner {
     }
 
     fn install_snapshot(&self, meta: &SnapshotMeta, file: SnapshotFile) -> Result<(), StoreError> {
-        let (state, rows) = self.open_received(meta, &file)?;
-        self.parts.machine.check_snapshot(&mut file.read_contents()?.2)?;
-        // The file is durable before the state changes. If the process is killed in between, the next start installs
-        // it again.
-        self.snapshots.make_current(file)?;
-        self.state.replace_state(rows, state)?;
-        self.notify_full_reload()?;
-        self.parts.store.write_checkpoint()
+        self.parts.machine.check_snapshot(&mut self.open_received(meta, &file)?.1)?;
+        // From here on a start finds the new state, since no layer follows from it.
+        self.state.snapshots().make_current(SnapshotTable::build(file)?)?;
+        self.state.reset_to_snapshot()?;
+        self.notify_full_reload()
     }
 }
 
@@ -388,8 +389,6 @@ impl RaftStateMachine<TypeConfig> for GroupStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let Some(snapshot) = self.inner.snapshots.current() else { return Ok(None) };
-        let (_, state, _) = snapshot.read_contents()?;
-        Ok(Some(Snapshot { meta: state.snapshot_meta(), snapshot }))
+        Ok(self.current_snapshot())
     }
 }

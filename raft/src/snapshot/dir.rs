@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bailiwick_base::durable;
@@ -10,7 +11,9 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::part::PartFile;
+use super::table::{SnapshotTable, side_path};
 use crate::snapshot::{SnapshotFile, TRAILER_BYTES};
+use crate::store::data_dir::remove_tree;
 use crate::store::error::StoreError;
 use crate::store::log_reserve::LogReserve;
 
@@ -20,7 +23,7 @@ pub(crate) struct SnapshotDir {
     path: PathBuf,
     /// The number of the next file. A later file has a greater name.
     next: AtomicU64,
-    current: Mutex<Option<SnapshotFile>>,
+    current: Mutex<Option<Arc<SnapshotTable>>>,
     log_reserve: LogReserve,
 }
 
@@ -40,7 +43,7 @@ impl SnapshotDir {
             .take(3)
             .try_for_each(durable::sync_dir)
             .map_err(StoreError::io("sync", &path))?;
-        let (mut numbers, mut next) = (Vec::new(), 1);
+        let (mut numbers, mut side_files, mut next) = (Vec::new(), Vec::new(), 1);
         for entry in fs::read_dir(path).map_err(StoreError::io("list", path))? {
             let file = entry.map_err(StoreError::io("list", path))?.path();
             let Some(number) = parse_file_number(&file) else { continue };
@@ -48,7 +51,8 @@ impl SnapshotDir {
             next = next.max(number.saturating_add(1));
             match file.extension().and_then(|extension| extension.to_str()) {
                 Some("snap") => numbers.push(number),
-                Some("part") => remove_if_exists(&file)?,
+                Some("part") => remove_tree(&file)?,
+                Some("index") => side_files.push(file),
                 _ => {}
             }
         }
@@ -56,19 +60,22 @@ impl SnapshotDir {
         let (next, current) = (AtomicU64::new(next), Mutex::new(None));
         let dir = Self { path: path.to_owned(), next, current, log_reserve };
         let current = dir.latest_valid(&numbers)?;
-        *dir.current.lock() = current;
+        side_files
+            .retain(|path| Some(path) != current.as_ref().map(|it| side_path(&it.file)).as_ref());
+        side_files.iter().try_for_each(|path| remove_tree(path))?;
+        *dir.current.lock() = current.map(Arc::new);
         Ok(dir)
     }
 
-    fn latest_valid(&self, numbers: &[u64]) -> Result<Option<SnapshotFile>, StoreError> {
+    fn latest_valid(&self, numbers: &[u64]) -> Result<Option<SnapshotTable>, StoreError> {
         let mut found = None;
         for number in numbers.iter().rev() {
             let path = self.snapshot_path(*number);
             if found.is_some() {
-                remove_if_exists(&path)?;
+                remove_tree(&path)?;
                 continue;
             }
-            match SnapshotFile::open(&path) {
+            match SnapshotFile::open(&path).and_then(SnapshotTable::open) {
                 Ok(file) => found = Some(file),
                 Err(why @ StoreError::Damaged { .. }) => {
                     tracing::error!(%why, "a damaged snapshot is moved aside");
@@ -86,7 +93,7 @@ impl SnapshotDir {
     }
 
     /// Returns the current snapshot.
-    pub(crate) fn current(&self) -> Option<SnapshotFile> {
+    pub(crate) fn current(&self) -> Option<Arc<SnapshotTable>> {
         self.current.lock().clone()
     }
 
@@ -106,7 +113,7 @@ impl SnapshotDir {
     /// [`StoreError::Io`] when the log could not spare the room.
     pub(crate) fn reserve_part(&self) -> Result<PartFile, StoreError> {
         let part = PartFile::create(self.next_part_path(), self.log_reserve.clone())?;
-        part.reserve(self.current().map_or(0, |file| file.length + file.length / 4), 0)?;
+        part.reserve(self.current().map_or(0, |table| table.file.length / 4 * 5))?;
         Ok(part)
     }
 
@@ -116,8 +123,7 @@ impl SnapshotDir {
     /// [`StoreError::Io`] when the log could not spare the room.
     pub(crate) fn receive(&self, length: u64) -> Result<SnapshotReceiver, StoreError> {
         let part = PartFile::create(self.next_part_path(), self.log_reserve.clone())?;
-        // When the snapshot is installed, its rows are written to the state as well.
-        part.reserve(length, length)?;
+        part.reserve(length)?;
         Ok(SnapshotReceiver {
             part,
             hasher: Sha256::new(),
@@ -128,31 +134,29 @@ impl SnapshotDir {
     }
 
     /// Makes a complete and durable file the current snapshot, durably, and removes the old one.
-    pub(crate) fn make_current(&self, mut file: SnapshotFile) -> Result<SnapshotFile, StoreError> {
-        let mut current = self.current.lock();
-        if let Some(same) = current.as_ref().filter(|c| c.path == file.path) {
-            return Ok(same.clone());
+    pub(crate) fn make_current(
+        &self,
+        mut table: SnapshotTable,
+    ) -> Result<Arc<SnapshotTable>, StoreError> {
+        let (mut current, file) = (self.current.lock(), &mut table.file);
+        if let Some(same) = current.as_ref().filter(|it| it.file.path == file.path) {
+            return Ok(Arc::clone(same));
         }
         let path = self.snapshot_path(self.next.fetch_add(1, Ordering::Relaxed));
         fs::rename(&file.path, &path).map_err(StoreError::io("rename", &file.path))?;
         if let Err(error) = durable::sync_parent(&path).map_err(StoreError::io("sync", &path)) {
-            remove_if_exists(&path)?;
+            remove_tree(&path)?;
             return Err(error);
         }
         (file.path, file.part) = (path, None);
-        if let Some(old) = current.replace(file.clone()) {
-            remove_if_exists(&old.path)?;
-        }
-        Ok(file)
-    }
-}
-
-fn remove_if_exists(path: &Path) -> Result<(), StoreError> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(StoreError::io("remove", path)(error))
-        }
-        _ => Ok(()),
+        let table = Arc::new(table);
+        let old = current.replace(Arc::clone(&table));
+        drop(current);
+        table.write_side_file();
+        let mut old_paths =
+            old.iter().flat_map(|old| [old.file.path.clone(), side_path(&old.file)]);
+        old_paths.try_for_each(|path| remove_tree(&path))?;
+        Ok(table)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Snapshot files. They have a version, and are streamed to and from disk in bounded memory. A file is checked in
+//! Snapshot files. They have a version, and are streamed to and from disk in bounded memory. A new file is checked in
 //! full before any of it is used.
 //!
 //! ```text
@@ -10,6 +10,7 @@
 
 pub mod dir;
 pub(crate) mod part;
+pub(crate) mod table;
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -101,13 +102,27 @@ impl SnapshotFile {
         &self.path
     }
 
+    /// Returns the open file.
+    #[must_use]
+    pub fn file(&self) -> &Arc<File> {
+        &self.file
+    }
+
     /// Returns a reader of the whole file, for sending.
     #[must_use]
     pub fn reader(&self) -> SharedFileReader {
         SharedFileReader { file: self.file.clone(), at: 0 }
     }
 
-    /// Opens a file and checks all of its bytes against its own trailer.
+    /// Reads the position and the members that the snapshot covers.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the header can't be read.
+    pub fn read_meta(&self) -> Result<SnapshotMeta, StoreError> {
+        Ok(self.read_contents()?.1.snapshot_meta())
+    }
+
+    /// Opens a file, and reads its trailer.
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(StoreError::io("open", path))?;
         let length = file.metadata().map_err(StoreError::io("stat", path))?.len();
@@ -117,9 +132,7 @@ impl SnapshotFile {
         let mut trailer = [0; 32];
         file.read_exact_at(&mut trailer, body).map_err(StoreError::io("read", path))?;
         let (path, file) = (path.to_owned(), Arc::new(file));
-        let opened = Self { path, file, length, sha256: trailer, part: None };
-        opened.verify()?;
-        Ok(opened)
+        Ok(Self { path, file, length, sha256: trailer, part: None })
     }
 
     /// Reads all bytes, and compares their hash with the trailer and with the announced hash.

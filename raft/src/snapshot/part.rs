@@ -63,24 +63,24 @@ impl PartFile {
         &self.file
     }
 
-    /// Reserves `bytes` for the file. Besides them, `other_bytes` must be free.
-    pub(crate) fn reserve(&self, bytes: u64, other_bytes: u64) -> Result<(), StoreError> {
+    /// Reserves `bytes` for the file.
+    pub(crate) fn reserve(&self, bytes: u64) -> Result<(), StoreError> {
         let reserved = match bytes {
             0 => Ok(()),
             _ => retry_on_intr(|| fallocate(&self.file, FallocateFlags::empty(), 0, bytes)),
         };
         let checked = match reserved {
             // Some file systems can't reserve room. There, only the checks count.
-            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.check_free_room(other_bytes),
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.check_free_room(),
             Err(error) => Err(error.into()),
         };
         checked.map_err(StoreError::io("reserve room for", self.path()))
     }
 
-    fn check_free_room(&self, other_bytes: u64) -> io::Result<()> {
+    fn check_free_room(&self) -> io::Result<()> {
         let disk = fstatvfs(&self.file)?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        let wanted = self.log_reserve.bytes().saturating_add(other_bytes);
+        let wanted = self.log_reserve.bytes();
         // Some file systems do not say how large they are.
         if disk.f_blocks > 0 && free < wanted {
             let words = format!("{free} bytes are free, and {wanted} must stay free");
@@ -101,7 +101,7 @@ impl PartFile {
 impl Write for PartFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.written >= self.next_check {
-            self.check_free_room(0)?;
+            self.check_free_room()?;
             self.next_check = self.written + CHECK_INTERVAL_BYTES;
         }
         let written = (&*self.file).write(bytes)?;
@@ -127,11 +127,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("1.part");
         let mut part = PartFile::create(path.clone(), LogReserve::new(u64::MAX)).unwrap();
-        assert!(is_full(&part.reserve(1000, 0).unwrap_err()));
+        assert!(is_full(&part.reserve(1000).unwrap_err()));
         assert_eq!(part.write(b"row").unwrap_err().kind(), io::ErrorKind::StorageFull);
-        drop(part);
-        let part = PartFile::create(path.clone(), LogReserve::new(0)).unwrap();
-        assert!(is_full(&part.reserve(1000, u64::MAX).unwrap_err()));
         drop(part);
         assert!(!path.exists());
     }
@@ -141,7 +138,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("1.part");
         let mut part = PartFile::create(path.clone(), LogReserve::new(0)).unwrap();
-        part.reserve(1 << 20, 0).unwrap();
+        part.reserve(1 << 20).unwrap();
         part.write_all(b"row").unwrap();
         let unfinished = part.finish().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"row");

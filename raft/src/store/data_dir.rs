@@ -5,8 +5,8 @@
 //! lock          held by the process that has the directory open
 //! finalized     the log version up to which an operator has finalized upgrades
 //! log/          the write-ahead log, which is the truth
-//! state/        sled, which can be rebuilt
-//! checkpoint    the position of state/ when it was last durable
+//! state/        the rows changed since each group's snapshot, which can be rebuilt
+//! clean         the log indexes before which no file holds deleted rows
 //! snapshots/    one directory for each group
 //! models/       trained models, named by the hash of their content
 //! trainings/    checkpoints of a training run that is under way, named likewise
@@ -33,8 +33,9 @@ pub const LAYOUT_VERSION: u32 = 1;
 pub const RAFT_ID_BOUND: RaftId = 1 << 53;
 
 /// The entries that make a node the member that it is. The others, for example buffered events, outlive a member.
-const MEMBER_ENTRIES: [&str; 6] =
-    ["meta", "log", "state", "state.damaged", "checkpoint", "snapshots"];
+const MEMBER_ENTRIES: [&str; 5] = ["meta", "log", "state", "clean", "snapshots"];
+/// The sled database of releases 0.1 and 0.2, once it is set aside.
+const FORMER_STATE: &str = "state.former";
 /// The directory that the entries of a lost member are moved to. It gets its final name once all of them are there.
 const UNFINISHED_MOVE: &str = "lost.part";
 
@@ -183,16 +184,34 @@ impl DataDir {
         self.path.join("log")
     }
 
-    /// Returns the directory of the applied state.
-    #[must_use]
-    pub fn state_path(&self) -> PathBuf {
-        self.path.join("state")
+    /// Returns the directory of a group's layers.
+    pub(super) fn layers_path(&self, group: &GroupId) -> PathBuf {
+        self.path.join("state").join(group.to_string())
     }
 
-    /// Returns the path of the checkpoint.
+    /// Moves the database of releases 0.1 and 0.2 aside. Snapshots and log hold all that it has. Those releases can be
+    /// put back, since they rebuild a state that has no checkpoint.
+    pub(super) fn set_former_state_aside(&self) -> Result<(), StoreError> {
+        let (state, aside) = (self.path.join("state"), self.path.join(FORMER_STATE));
+        remove_tree(&self.path.join("checkpoint"))?;
+        if state.join("conf").exists() {
+            remove_tree(&aside)?;
+            fs::rename(&state, &aside).map_err(StoreError::io("move aside", &state))?;
+        }
+        Ok(())
+    }
+
+    /// Lists the copies of rows that nothing reads: former and damaged states, damaged snapshots, and lost members.
     #[must_use]
-    pub fn checkpoint_path(&self) -> PathBuf {
-        self.path.join("checkpoint")
+    pub fn list_leftovers(&self) -> Vec<PathBuf> {
+        let list =
+            |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
+        let snapshots = list(&self.path.join("snapshots")).flat_map(|group| list(&group));
+        let is_leftover = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name == FORMER_STATE || name.ends_with(".damaged") || name.starts_with("lost-")
+        };
+        list(&self.path).chain(snapshots).filter(is_leftover).collect()
     }
 
     /// Returns the directory of a group's snapshots.
@@ -235,6 +254,19 @@ fn move_member(path: &Path) -> Result<PathBuf, StoreError> {
     fs::rename(&target, &aside).map_err(StoreError::io("rename", &target))?;
     durable::sync_dir(path).map_err(StoreError::io("sync", path))?;
     Ok(aside)
+}
+
+/// Removes a file or a directory with all in it, if it exists.
+///
+/// # Errors
+/// [`StoreError::Io`].
+pub fn remove_tree(path: &Path) -> Result<(), StoreError> {
+    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(StoreError::io("remove", path)(error))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn lock_directory(path: &Path) -> Result<File, DataDirError> {

@@ -1,22 +1,25 @@
-//! The applied state of a node: one sled `Db` for the node, and one tree for each group.
+//! The applied state of a node. A group's state is its snapshot, and over it sled with the rows changed since.
 //!
-//! sled holds only what can be rebuilt. Each time it is opened, it is checked against its own hash and the last
-//! checkpoint. If a check fails, the database is moved aside, and rebuilt from snapshot and log.
+//! ```text
+//! state/<group>/<first index>/   sled: the live layer, and a frozen one while a snapshot is built
+//! snapshots/<group>/             the sorted file that serves all other rows
+//! ```
+//! sled holds only what can be rebuilt. A start checks each layer against its own hash. It deletes one that fails, and
+//! the log is applied again.
 
 pub mod blocking;
 pub mod checked_file;
-pub mod checkpoint;
 pub mod data_dir;
 mod engine;
 pub mod error;
 pub mod group;
+mod layer;
+mod layer_stack;
 pub mod log_reserve;
 pub mod machine;
 pub mod open;
-mod patch;
 pub mod reader;
 pub mod rows;
-pub mod scan;
 pub mod set_hash;
 pub mod state;
 pub mod view;
@@ -24,5 +27,5 @@ pub mod view;
 pub use data_dir::DataDir;
 pub use error::StoreError;
 pub use group::GroupStore;
-pub use open::{StateStore, StoreOptions, StoreRecovery};
+pub use open::{StateStore, StoreOptions};
 pub use reader::StateReader;

@@ -40,7 +40,7 @@ impl StateReader {
     /// [`StoreError`] when the database fails.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match rows::check_key(key) {
-            Ok(()) => self.group.read_tree(|tree| tree.get(key)),
+            Ok(()) => self.group.stack().get(key),
             Err(_) => Ok(None),
         }
     }
@@ -74,7 +74,7 @@ impl StateReader {
         limit: usize,
     ) -> Result<Vec<KeyValue>, StoreError> {
         match clamp_to_group_keys(range) {
-            Some(range) => self.group.read_tree(|tree| tree.scan_range(range, limit)),
+            Some(range) => self.group.stack().range(range).take(limit).collect(),
             None => Ok(Vec::new()),
         }
     }

@@ -1,4 +1,4 @@
-//! The state row of a group's tree: the group's position, its members and the hash of its rows.
+//! The state row of a layer: the group's position, its members and the hash of its rows.
 
 use bytes::Bytes;
 use prost::Message;
@@ -47,6 +47,28 @@ impl AppliedState {
     #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.last_applied.map_or(0, |id| id.index)
+    }
+
+    /// Accounts for the change of one row.
+    pub(crate) fn replace_row(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
+        if let Some(old) = old {
+            self.hash.remove(key, old);
+            self.rows = self.rows.saturating_sub(1);
+        }
+        if let Some(new) = new {
+            self.hash.add(key, new);
+            self.rows += 1;
+        }
+    }
+
+    /// Checks that the rows of a snapshot are those that this state announces.
+    pub(crate) fn check_rows(&self, found: &Self) -> Result<(), StoreError> {
+        let Self { hash, rows, .. } = self;
+        if (&found.hash, &found.rows) == (hash, rows) {
+            return Ok(());
+        }
+        let why = format!("{} rows with hash {}, not {rows} with {hash}", found.rows, found.hash);
+        Err(StoreError::Damaged { what: "a snapshot".to_owned(), why })
     }
 
     /// Encodes the row.

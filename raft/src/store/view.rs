@@ -1,4 +1,4 @@
-//! The state as a command sees it: the tree, and over it the writes of the same batch.
+//! The state as a command sees it: the stored rows, and over them the writes of the same batch.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -7,12 +7,12 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::engine::DatabaseTree;
 use super::error::StoreError;
+use super::layer_stack::LayerStack;
 use super::rows::{self, KeyValue, RowError};
 
 /// A key with its new value. Without a value, the row is deleted.
-pub(crate) type RowChange = (Bytes, Option<Bytes>);
+pub type RowChange = (Bytes, Option<Bytes>);
 
 /// The rows of one batch of commands, not yet written.
 pub(crate) type RowChanges = BTreeMap<Bytes, Option<Bytes>>;
@@ -23,14 +23,14 @@ pub(crate) type RowChanges = BTreeMap<Bytes, Option<Bytes>>;
 /// command is applied to half a state.
 #[derive(Debug)]
 pub struct StateView<'a> {
-    tree: &'a DatabaseTree,
+    stored: &'a LayerStack,
     changes: RowChanges,
     fault: OnceCell<StoreError>,
 }
 
 impl<'a> StateView<'a> {
-    pub(crate) fn new(tree: &'a DatabaseTree) -> Self {
-        Self { tree, changes: RowChanges::new(), fault: OnceCell::new() }
+    pub(crate) fn new(stored: &'a LayerStack) -> Self {
+        Self { stored, changes: RowChanges::new(), fault: OnceCell::new() }
     }
 
     /// The value of `key`.
@@ -40,7 +40,7 @@ impl<'a> StateView<'a> {
             return changed.clone();
         }
         rows::check_key(key).ok()?;
-        self.tree.get(key).unwrap_or_else(|error| self.record_failure(error))
+        self.stored.get(key).unwrap_or_else(|error| self.record_failure(error))
     }
 
     /// Sets the value of `key`.
@@ -80,7 +80,7 @@ impl<'a> StateView<'a> {
         let Some(range) = clamp_to_group_keys(range) else { return Vec::new() };
         let changes = self.changes.range::<[u8], _>(range);
         let changes = changes.map(|(key, value)| Ok((key.clone(), value.clone())));
-        let rows = MergedRows::new(self.tree.range(range), changes).take(limit);
+        let rows = MergedRows::new(self.stored.range(range), changes).take(limit);
         rows.collect::<Result<_, _>>().unwrap_or_else(|error| self.record_failure(error))
     }
 

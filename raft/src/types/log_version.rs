@@ -31,14 +31,17 @@ impl LogVersion {
     /// Adds the pairs of aggregate orders, the day of aggregate events, the time at which an item was added, packs with
     /// supports, and runs that another run replaces.
     pub const SEVENTH: Self = Self(7);
-    /// Adds typed attributes, descriptions, SKUs, partial changes of items, named rows, the event kind `undo`, and all
+    /// Adds typed attributes, descriptions, SKUs, partial changes of items, named rows, and all
     /// kinds of an item's events in a profile.
     pub const EIGHTH: Self = Self(8);
     /// Adds the times of a user's answers and facts, rows that a move left behind, the cause and the predecessor of an
     /// erasure, and hosted places.
     pub const NINTH: Self = Self(9);
+    /// Adds a user's head and buckets of events, the command `Expire`, the deadline of an erasure, and the event kind
+    /// `undo`.
+    pub const TENTH: Self = Self(10);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::NINTH;
+    pub const NEWEST: Self = Self::TENTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

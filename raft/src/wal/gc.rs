@@ -1,7 +1,7 @@
 //! The cleanup of old segments. A segment without a live entry is removed.
 //!
 //! The live entries of slow groups (stragglers) can keep an old segment alive. If too much of the log is dead, they
-//! are copied from the oldest segment to the newest one.
+//! are copied from the oldest segment to the newest one. A rewrite does that with all segments.
 //!
 //! Only the oldest segment is ever removed. So a truncation is never removed before the entries that it voids.
 
@@ -14,6 +14,7 @@ use super::record::{self, LogRecord, ParsedFrame};
 use super::segment::SegmentFile;
 use super::shared::SharedLog;
 use super::writer::{Durability, SegmentWriter};
+use crate::mutant::{Mutant, is_planted};
 
 /// The next step for the oldest segment.
 enum CleanupStep {
@@ -36,6 +37,10 @@ pub(crate) fn clean_segments(
     shared: &SharedLog,
     writer: &mut SegmentWriter,
 ) -> Result<CleanupStatus, LogError> {
+    if writer.active.number < shared.lock_state().first_kept_segment {
+        writer.rotate()?;
+        shared.lock_state().segments.insert(writer.active.number, writer.active.clone());
+    }
     loop {
         match next_step(shared, writer) {
             CleanupStep::Nothing => return Ok(CleanupStatus::Done),
@@ -68,7 +73,12 @@ fn next_step(shared: &SharedLog, writer: &SegmentWriter) -> CleanupStep {
     if stragglers.is_empty() {
         return CleanupStep::Remove;
     }
-    match writer.total_bytes() > 2 * live + 2 * writer.segment_bytes {
+    if oldest < state.first_kept_segment && is_planted(Mutant::RewriteLosesEntries) {
+        return CleanupStep::Remove;
+    }
+    match oldest < state.first_kept_segment
+        || writer.total_bytes() > 2 * live + 2 * writer.segment_bytes
+    {
         true => CleanupStep::CarryOver(stragglers),
         false => CleanupStep::Nothing,
     }

@@ -326,6 +326,31 @@ impl WriteAheadLog {
         self.read_group(group, GroupIndex::last_position)
     }
 
+    /// Begins a rewrite: the live entries move to new segments, and all present segments are removed. Then no file has
+    /// an entry that was purged or truncated before this call.
+    ///
+    /// # Errors
+    /// [`LogError`] when the log has failed.
+    pub fn begin_rewrite(&self) -> Result<(), LogError> {
+        let mut state = self.shared.lock_writable()?;
+        state.first_kept_segment = state.segments.keys().next_back().map_or(0, |newest| newest + 1);
+        state.queue.push(build_pending_write(LogRecord::SyncMarker, Durability::Durable, None));
+        self.shared.wake_writer(state);
+        Ok(())
+    }
+
+    /// Returns whether a rewrite is under way.
+    #[must_use]
+    pub fn is_rewriting(&self) -> bool {
+        self.shared.lock_state().has_unwanted_segments()
+    }
+
+    /// Returns the bytes of the entries that a rewrite would copy.
+    #[must_use]
+    pub fn count_live_bytes(&self) -> u64 {
+        self.shared.lock_state().index.written_entries().map(|(.., at)| at.length as u64).sum()
+    }
+
     /// Returns the number of segment files.
     #[must_use]
     pub fn segment_count(&self) -> usize {

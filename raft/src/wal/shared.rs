@@ -34,6 +34,8 @@ pub(crate) struct SharedLogState {
     pub(crate) segments: BTreeMap<u64, SegmentFile>,
     /// The number of queued truncations, purges and removals of groups.
     pub(crate) removals: usize,
+    /// The segments with a lower number must go, however many live entries they have.
+    pub(crate) first_kept_segment: u64,
     pub(crate) queue: Vec<PendingWrite>,
     fault: Option<LogError>,
     closing: bool,
@@ -83,6 +85,10 @@ impl SharedLogState {
         entries.map(|(at, entry)| (at, locate(entry))).collect()
     }
 
+    pub(crate) fn has_unwanted_segments(&self) -> bool {
+        self.segments.keys().next().is_some_and(|oldest| *oldest < self.first_kept_segment)
+    }
+
     pub(crate) fn queue_removal(&mut self, write: PendingWrite) {
         self.removals += 1;
         self.queue.push(write);
@@ -103,6 +109,7 @@ impl SharedLog {
             index: replayed.index,
             segments,
             removals: 0,
+            first_kept_segment: 0,
             queue: Vec::new(),
             fault: None,
             closing: false,
@@ -194,7 +201,9 @@ impl SharedLog {
             use LogRecord as R;
             matches!(write.record, R::Truncate { .. } | R::Purge { .. } | R::RemoveGroup { .. })
         };
-        Ok(before != writer.active.number || writes.iter().any(removal))
+        Ok(before != writer.active.number
+            || writes.iter().any(removal)
+            || state.has_unwanted_segments())
     }
 
     fn clean_if_due(&self, writer: &mut (SegmentWriter, CleanupStatus), due: bool) {

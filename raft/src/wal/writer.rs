@@ -129,7 +129,7 @@ impl SegmentWriter {
 
     /// Seals the active segment and begins the next one. The new segment begins with the state of each group. So only
     /// entries are ever needed from an older segment.
-    fn rotate(&mut self) -> Result<(), LogError> {
+    pub(crate) fn rotate(&mut self) -> Result<(), LogError> {
         self.sync()?;
         let next =
             create_durable_segment(&*self.disk, &self.directory, self.active.number + 1, &self.id)?;

@@ -187,7 +187,7 @@ async fn a_node_without_room_for_a_snapshot_goes_on_over_restarts() {
         let options = StoreOptions { log_reserve, ..StoreOptions::default() };
         rows = live_with(options, scratch.path(), life, rows).await.rows.len();
         let snapshots = std::fs::read_dir(scratch.path().join("snapshots/users-eu-0")).unwrap();
-        assert_eq!(snapshots.count(), usize::from(free_bytes_min == 0), "life {life}");
+        assert_eq!(snapshots.count() > 0, free_bytes_min == 0, "life {life}");
     }
 }
 

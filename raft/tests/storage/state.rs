@@ -8,14 +8,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
 use bailiwick_raft::adapter::state_machine::GroupOpenError;
+use bailiwick_raft::store::StoreOptions;
 use bailiwick_raft::store::log_reserve::LogReserve;
-use bailiwick_raft::store::{StoreOptions, StoreRecovery};
 use bailiwick_raft::types::{Entry, LogId, Membership};
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use proptest::prelude::*;
 
 use crate::support::state::{Node, command, copy, member, membership, send};
+
+/// The layer that [`a_past`] leaves.
+const LAYER: &str = "state/users-eu-0/901";
+
+fn applied_index(node: &Node) -> u64 {
+    node.machine.reader().applied_state().applied_index()
+}
 
 /// Returns commands that put 300 different keys. Every seventh command deletes one.
 fn commands(from: u64, count: u64) -> impl Iterator<Item = String> {
@@ -25,7 +32,7 @@ fn commands(from: u64, count: u64) -> impl Iterator<Item = String> {
     })
 }
 
-/// Creates a node with a snapshot, a log behind it and a checkpoint, and closes it. Returns the node's state.
+/// Creates a node with a snapshot and a log behind it, and closes it. Returns the node's state.
 async fn a_past(path: &Path) -> (BTreeMap<Vec<u8>, Vec<u8>>, String) {
     let mut node = Node::open(path);
     let members = EntryPayload::Membership(membership(&["eu", "eu"]));
@@ -35,7 +42,7 @@ async fn a_past(path: &Path) -> (BTreeMap<Vec<u8>, Vec<u8>>, String) {
     node.run(commands(1, 900)).await;
     node.compact().await;
     node.run(commands(901, 300)).await;
-    node.store.write_checkpoint().unwrap();
+    node.store.flush().unwrap();
     node.run(commands(1201, 50)).await;
     node.summary()
 }
@@ -44,14 +51,14 @@ async fn a_past(path: &Path) -> (BTreeMap<Vec<u8>, Vec<u8>>, String) {
 async fn check_rebuilt(what: &str, spoil: impl Fn(&Path)) {
     let scratch = tempfile::tempdir().unwrap();
     let before = a_past(scratch.path()).await;
-    spoil(&scratch.path().join("state"));
+    spoil(&scratch.path().join(LAYER));
     let mut node = Node::open(scratch.path());
-    assert!(matches!(node.store.recovery(), StoreRecovery::Rebuilt { .. }), "{what}");
+    assert_eq!(applied_index(&node), 900, "{what}");
     node.recover().await;
     assert_eq!(node.summary(), before, "{what}");
     drop(node);
     let mut node = Node::open(scratch.path());
-    assert!(matches!(node.store.recovery(), StoreRecovery::Intact), "{what}, opened again");
+    assert_eq!(applied_index(&node), 1250, "{what}, opened again");
     node.recover().await;
     assert_eq!(node.summary(), before, "{what}, opened again");
 }
@@ -71,7 +78,7 @@ async fn a_database_that_is_gone_empty_or_behind_is_rebuilt() {
     drop(node);
     check_rebuilt("an old one", |state| {
         fs::remove_dir_all(state).unwrap();
-        copy(&old.path().join("state"), state);
+        copy(&old.path().join("state/users-eu-0/0"), state);
     })
     .await;
 }
@@ -80,7 +87,7 @@ async fn a_database_that_is_gone_empty_or_behind_is_rebuilt() {
 async fn a_flipped_byte_anywhere_is_never_believed() {
     let scratch = tempfile::tempdir().unwrap();
     let before = a_past(&scratch.path().join("good")).await;
-    let db = fs::read(scratch.path().join("good/state/db")).unwrap();
+    let db = fs::read(scratch.path().join("good").join(LAYER).join("db")).unwrap();
     let written: Vec<usize> = (0..db.len()).filter(|at| db[*at] != 0).collect();
     let mut rebuilt = 0;
     for nth in 0..24 {
@@ -89,9 +96,9 @@ async fn a_flipped_byte_anywhere_is_never_believed() {
         copy(&scratch.path().join("good"), &bad);
         let mut bytes = db.clone();
         bytes[at] ^= 0x20;
-        fs::write(bad.join("state/db"), &bytes).unwrap();
+        fs::write(bad.join(LAYER).join("db"), &bytes).unwrap();
         let mut node = Node::open(&bad);
-        rebuilt += usize::from(matches!(node.store.recovery(), StoreRecovery::Rebuilt { .. }));
+        rebuilt += usize::from(applied_index(&node) < 1250);
         node.recover().await;
         assert_eq!(node.summary(), before, "byte {at}");
     }
@@ -203,10 +210,10 @@ async fn an_installed_snapshot_replaces_what_was_there_and_survives() {
     let snapshot = leader.build_snapshot().await;
     send(&snapshot, &mut follower).await;
     assert_eq!(follower.summary(), leader.summary());
-    assert_eq!(fs::read_dir(path.join("snapshots/users-eu-0")).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(path.join("snapshots/users-eu-0")).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(path.join("state/users-eu-0")).unwrap().count(), 0);
     drop(follower);
     let follower = Node::open(&path);
-    assert!(matches!(follower.store.recovery(), StoreRecovery::Intact));
     assert_eq!(follower.summary(), leader.summary());
 }
 
@@ -277,6 +284,68 @@ async fn a_snapshot_that_fails_half_way_counts_as_an_old_one() {
     fs::remove_dir_all(scratch.path().join("snapshots/users-eu-0")).unwrap();
     assert_eq!(builder.build_snapshot().await.unwrap().meta.last_log_id, None);
     assert_eq!(node.machine.declined_snapshots(), 1);
+
+    // Its rows stay frozen, also over a restart, and the next snapshot takes them.
+    node.run(commands(50, 50)).await;
+    let before = node.summary();
+    drop((builder, node));
+    let mut node = Node::open(scratch.path());
+    assert_eq!(node.summary(), before);
+    for covered in [49, 99] {
+        assert_eq!(node.build_snapshot().await.meta.last_log_id.unwrap().index, covered);
+        assert_eq!(node.summary(), before);
+    }
+}
+
+#[tokio::test]
+async fn a_flipped_byte_in_the_snapshot_is_never_served_and_the_next_start_sets_the_file_aside() {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut node = Node::open(scratch.path());
+    node.run(commands(0, 900)).await;
+    let path = node.build_snapshot().await.snapshot.path().to_owned();
+    let (before, mut bytes) = (node.summary(), fs::read(&path).unwrap());
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    assert!(node.machine.reader().scan_prefix(b"", None, usize::MAX).is_err());
+    drop(node);
+    let mut node = Node::open(scratch.path());
+    node.recover().await;
+    assert_eq!(node.summary(), before);
+    assert_eq!(node.dir.list_leftovers(), [path.with_extension("damaged")]);
+}
+
+fn count_files_with(dir: &Path, word: &[u8]) -> usize {
+    let count = |path: std::path::PathBuf| match path.is_dir() {
+        true => count_files_with(&path, word),
+        false => fs::read(path).unwrap().windows(word.len()).any(|it| it == word).into(),
+    };
+    fs::read_dir(dir).unwrap().map(|entry| count(entry.unwrap().path())).sum()
+}
+
+#[tokio::test]
+async fn after_a_snapshot_and_a_rewrite_no_file_has_a_deleted_row() {
+    let scratch = tempfile::tempdir().unwrap();
+    let mut node = Node::open(scratch.path());
+    node.run(["put a secret".to_owned()]).await;
+    node.compact().await;
+    node.run(["put b secret".to_owned()]).await;
+    node.run(["del a", "del b"].map(String::from)).await;
+    node.store.flush().unwrap();
+    assert_eq!(count_files_with(scratch.path(), b"secret"), 3, "log, sled and snapshot");
+    node.compact().await;
+    node.run(commands(0, 20)).await;
+    node.shared_log.begin_rewrite().unwrap();
+    while node.shared_log.is_rewriting() {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(count_files_with(scratch.path(), b"secret"), 0);
+    let before = node.summary();
+    drop(node);
+    fs::remove_dir_all(scratch.path().join("state")).unwrap();
+    let mut node = Node::open(scratch.path());
+    node.recover().await;
+    assert_eq!(node.summary(), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -335,7 +404,6 @@ async fn a_group_that_was_left_leaves_nothing_behind() {
     node.store.remove_group(node.log.group()).unwrap();
     drop(node);
     let node = Node::open(scratch.path());
-    assert!(matches!(node.store.recovery(), StoreRecovery::Intact));
     assert!(node.rows().is_empty() && node.log.last_purged_log_id().is_none());
     assert_eq!(
         node.machine.reader().applied_state(),
@@ -355,7 +423,7 @@ fn line() -> impl Strategy<Value = String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
-    /// Outcomes and hash do not depend on the batches that the entries are cut into. The rows equal those of a map.
+    /// Outcomes and hash depend neither on the batches nor on snapshots between them. The rows equal those of a map.
     #[test]
     fn replicas_that_apply_the_same_entries_are_alike(
         lines in proptest::collection::vec(line(), 1..120), cut in 1_usize..50,
@@ -368,6 +436,7 @@ proptest! {
         runtime.block_on(async {
             one.apply(entries.clone()).await;
             for chunk in entries.chunks(cut) {
+                other.build_snapshot().await;
                 other.apply(chunk.to_vec()).await;
             }
         });

@@ -1,4 +1,5 @@
-//! Checks that acknowledged events survive, that each is stored once, and that none is stored that was never sent.
+//! Checks that acknowledged events survive, that each is stored once, that none is stored that was never sent, and
+//! that old ones expire.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::invariants::{counted_once, survives};
-use crate::sim::clients::SimWorkload;
+use crate::sim::clients::{OLD_SUFFIX, SimWorkload};
 use crate::sim::observe::PromiseViolation;
 use crate::write_history::HistoryEntries;
 
@@ -15,8 +16,12 @@ const DELIVERY_TIME_MAX: Duration = Duration::from_secs(20);
 
 const LAST_EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the events that are lost, stored twice or were never sent.
-pub async fn check(workload: &SimWorkload, entries: &HistoryEntries) -> Vec<PromiseViolation> {
+/// Returns the events that are lost, stored twice or were never sent. With `expects_expiry`, also the old ones.
+pub async fn check(
+    workload: &SimWorkload,
+    entries: &HistoryEntries,
+    expects_expiry: bool,
+) -> Vec<PromiseViolation> {
     let mut found = Vec::new();
     for (user, writes) in &entries.users {
         let until = Instant::now() + DELIVERY_TIME_MAX;
@@ -26,17 +31,21 @@ pub async fn check(workload: &SimWorkload, entries: &HistoryEntries) -> Vec<Prom
                 found.push(("heals", format!("{user}: no export")));
                 break;
             };
-            let ids: Vec<String> = export.events.into_iter().map(|event| event.id).collect();
+            let ids = export.events.into_iter().map(|event| event.id);
+            let (old, ids): (Vec<_>, Vec<_>) = ids.partition(|id| id.ends_with(OLD_SUFFIX));
+            let kept =
+                old.first().filter(|_| expects_expiry).map(|id| format!("{user}: {id} is kept"));
             let lost = survives::find_lost_events(
                 user,
                 writes,
                 &ids.iter().cloned().collect::<BTreeSet<_>>(),
             );
-            if lost.is_some() && Instant::now() < until {
+            if (lost.is_some() || kept.is_some()) && Instant::now() < until {
                 sleep(Duration::from_millis(200)).await;
                 continue;
             }
             found.extend(lost.map(|lost| ("acknowledged survives", lost)));
+            found.extend(kept.map(|kept| ("old events expire", kept)));
             let wrong = counted_once::find_miscounted(user, writes, ids.into_iter());
             found.extend(wrong.into_iter().map(|wrong| ("counted once", wrong)));
             break;

@@ -37,7 +37,7 @@ async fn give_order(node: &NodeCore, action: Action) -> Result<(), SimError> {
     loop {
         match node.services().operator.apply_action(action.clone()).await {
             Err(_) if began.elapsed() < ORDER_TIME_MAX => sleep(POLL_INTERVAL).await,
-            done => return done.map_err(SimError::from_error),
+            done => return done.map(drop).map_err(SimError::from_error),
         }
     }
 }

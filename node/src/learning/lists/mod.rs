@@ -10,6 +10,7 @@ mod transfer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
@@ -86,9 +87,11 @@ impl ListsBuilder {
         let terms = learning.read_build_terms(&served);
         let positions = (learning.read_positions(), learning.catalog.applied_index());
         let has_same_terms = self.latest.as_ref().is_some_and(|latest| latest.terms == terms);
+        let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
         let is_resting = |latest: &LatestBuild| {
-            latest.ended_at.elapsed()
-                < if latest.positions == positions { LISTS_AGE_MAX } else { latest.pause }
+            !(is_wanted && latest.positions != positions)
+                && latest.ended_at.elapsed()
+                    < if latest.positions == positions { LISTS_AGE_MAX } else { latest.pause }
         };
         if has_same_terms && self.latest.as_ref().is_some_and(is_resting)
             || learning.require_lease().is_err()
@@ -135,6 +138,16 @@ impl FederatedLearning {
     /// Returns the state that the served lists were built from.
     pub(crate) fn lists_stamp(&self) -> Option<ListsStamp> {
         self.catalog.view().served_lists().map(|lists| lists.stamp.clone())
+    }
+
+    /// Returns whether the served lists are as new as these log indexes. If not, the builder skips its pause.
+    pub(crate) fn hurry_lists(&self, indexes: &BTreeMap<String, u64>) -> bool {
+        let is_new = |stamp: ListsStamp| {
+            stamp.positions.iter().all(|(group, index)| Some(index) >= indexes.get(group))
+        };
+        let are_new = self.lists_stamp().is_some_and(is_new);
+        self.are_lists_wanted.store(!are_new, Ordering::Relaxed);
+        are_new
     }
 
     /// Returns the strictest limits among the packs of this domain.

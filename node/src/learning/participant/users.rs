@@ -13,11 +13,11 @@ use bailiwick_raft::store::reader::StateReader;
 use crate::blobs::sha256_of;
 use crate::crypto::UserKey;
 use crate::learning::ItemNumbering;
-use crate::users::read::{self, ErasureCounts, UserReadError};
+use crate::users::read::{self, ErasureCounts, ScannedUser, UserReadError, UserScan};
 use crate::users::{ItemPopularity, RowCipher, TrainingProfile, UserProfile};
 
-/// Number of users read at once.
-const USERS_PER_PAGE: usize = 1024;
+/// The most interactions that lists and training hold in memory. A larger domain learns from a sample of its users.
+const INTERACTIONS_MAX: usize = 4_000_000;
 
 /// The reason why users could not be read. An error never counts as a domain without users.
 #[derive(Debug, thiserror::Error)]
@@ -150,7 +150,7 @@ impl UserHistory {
 /// items that `permits_item` accepts. Blocks on the disk.
 ///
 /// # Errors
-/// [`TrainingDataError`]. A single user who can't be read stops the whole read.
+/// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
 pub fn read_histories(
     groups: &[UserShardReader],
     local_domain: &LocalDomain,
@@ -161,39 +161,34 @@ pub fn read_histories(
 ) -> Result<Pinned<Vec<UserHistory>>, TrainingDataError> {
     let (mut kept, mut left): (Vec<UserHistory>, u32) = (Vec::new(), 0);
     for group in groups {
-        let mut after: Option<UserKey> = None;
-        loop {
-            let page = read::list_user_keys(&group.reader, after.as_ref(), USERS_PER_PAGE)?;
-            let Some(last) = page.last().copied() else { break };
-            after = Some(last);
-            for key in &page {
-                let Some(person) = read::read_training_profile(&group.reader, &group.cipher, key)?
-                else {
-                    continue;
+        let (mut scan, mut interactions) = (UserScan::new(&group.reader, &group.cipher, None), 0);
+        while interactions < INTERACTIONS_MAX / groups.len()
+            && let Some((key, person)) =
+                scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
+        {
+            let Some(person) = &person else { continue };
+            let person = person.get_local(local_domain)?;
+            if permits(person) {
+                let find_number = |item: &ItemId| {
+                    numbering.number_of(item).filter(|_| permits_item(person, item))
                 };
-                let person = person.get_local(local_domain)?;
-                if permits(person) {
-                    let find_number = |item: &ItemId| {
-                        numbering.number_of(item).filter(|_| permits_item(person, item))
-                    };
-                    let (times, items) = liked_items(&person.profile, user_tag(key), find_number)
-                        .into_iter()
-                        .unzip();
-                    let bought = person.profile.behavior.iter();
-                    let mut purchases = Vec::from_iter(
-                        bought.filter_map(|own| Some((own.bought_at?, find_number(&own.item)?))),
-                    );
-                    purchases.sort_unstable();
-                    kept.push(UserHistory {
-                        purchases,
-                        tag: user_tag(key),
-                        home: person.facts.home.clone(),
-                        items,
-                        times,
-                    });
-                } else if departed.is_some_and(|departed| departed.has_left(person)) {
-                    left = left.saturating_add(1);
-                }
+                let (times, items): (_, Vec<_>) =
+                    liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();
+                let bought = person.profile.behavior.iter();
+                let mut purchases = Vec::from_iter(
+                    bought.filter_map(|own| Some((own.bought_at?, find_number(&own.item)?))),
+                );
+                purchases.sort_unstable();
+                interactions += items.len().max(1);
+                kept.push(UserHistory {
+                    purchases,
+                    tag: user_tag(&key),
+                    home: person.facts.home.clone(),
+                    items,
+                    times,
+                });
+            } else if departed.is_some_and(|departed| departed.has_left(person)) {
+                left = left.saturating_add(1);
             }
         }
     }

@@ -146,6 +146,13 @@ impl ClusterService {
         topology
     }
 
+    /// Returns the age of the last backup that has all groups.
+    pub(crate) fn backup_age_seconds(&self) -> Option<i64> {
+        let written_at =
+            self.machine.upkeep.last_backup(self.groups.iter().map(|group| group.id()))?;
+        Some((self.context.now().0 - written_at.0).max(0) / 1000)
+    }
+
     fn own_status(&self) -> v1::NodeStatus {
         let (identity, machine, now) = (&self.context.identity, &self.machine, self.context.now());
         let chain =
@@ -170,6 +177,7 @@ impl ClusterService {
             newest_key_epoch: Some(machine.key_ring.newest_epoch()),
             holds_upgrade: self.holds_upgrade(),
             routers: machine.list_routers(),
+            backup_age_seconds: self.backup_age_seconds(),
         }
     }
 

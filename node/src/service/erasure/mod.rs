@@ -7,6 +7,7 @@
 //! The id is a keyed hash of the user and the time of the request. So a request that a router sends twice gets
 //! one id.
 
+mod deadlines;
 pub(super) mod slices;
 mod status;
 
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
+use bailiwick_core::policy::LimitKind;
 use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
@@ -24,7 +26,7 @@ use data_encoding::HEXLOWER;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use prost::Message as _;
-use status::{MemberAnswer, slice_to_proto, stores_to_proto};
+use status::{KeptDays, is_member_done, stores_to_proto};
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
@@ -37,7 +39,8 @@ use crate::cluster::RaftGroup;
 use crate::crypto::UserKey;
 use crate::event_buffer::EventBuffer;
 use crate::learning::{FederatedLearning, may_train_on};
-use crate::users::{self, CommandTime, ErasureProgress, UserErasure};
+use crate::upkeep::{UpkeepStatus, count_trace_days};
+use crate::users::{self, CommandTime, ErasureProgress, UserErasure, UserReadError};
 
 /// The id of an erasure receipt.
 pub(super) struct ErasureReceiptId([u8; 16]);
@@ -69,6 +72,7 @@ pub struct ErasureService {
     pub(crate) learning: Arc<FederatedLearning>,
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) slice_erasures: SliceErasureQueue,
+    pub(crate) upkeep: Arc<UpkeepStatus>,
 }
 
 impl ErasureService {
@@ -91,6 +95,12 @@ impl ErasureService {
             holder_hash: id.holder_hash(&user.key),
             is_trainable: self.is_trainable(&user)?,
             is_move: false,
+            deadline_days: self
+                .context
+                .resolve_law(caller.home(), &caller.location)
+                .policy
+                .limits
+                .get(LimitKind::ErasureDays),
             earlier_receipt: erased_at.map(|at| derive_id(at).hash()),
         };
         let log_index = self.erase_rows(&user, &erase, asked).await?;
@@ -104,12 +114,18 @@ impl ErasureService {
                 caller.token.as_ref(),
             );
         }
-        Ok(v1::ErasureReceipt {
+        let receipt = v1::ErasureReceipt {
             not_asked: not_asked
                 .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?,
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
+            ..v1::ErasureReceipt::default()
+        };
+        let signature = self.users.receipt_signer.sign_erasure(&receipt, self.context.now());
+        Ok(v1::ErasureReceipt {
+            signature,
             revision: self.revisions.mint(group, log_index),
+            ..receipt
         })
     }
 
@@ -141,8 +157,12 @@ impl ErasureService {
     pub(super) fn is_trainable(&self, user: &LocalUser<'_>) -> Result<bool, Failure> {
         let shard = user.shard;
         let reader = shard.group.reader();
-        let found = users::read::read_training_profile(reader, &shard.cipher, &user.key)?;
-        let Some(profile) = found else { return Ok(false) };
+        let profile = match users::read::read_training_profile(reader, &shard.cipher, &user.key) {
+            Ok(Some(profile)) => profile,
+            Err(error @ UserReadError::Store(_)) => return Err(error.into()),
+            // A user who can't be read can still be erased.
+            Ok(None) | Err(_) => return Ok(false),
+        };
         let profile = self.context.open_local(&profile)?;
         let place = &profile.facts.home;
         let law = self.context.resolve_law(place, place);
@@ -157,19 +177,31 @@ impl ErasureService {
     ) -> Result<v1::Erasure, Failure> {
         let id = ErasureReceiptId(validate::parse_erasure_id(&request.id)?);
         let user = self.users.require_stored_user(caller).await?;
-        let erasure = self.find_erasure(&user, &id).await?;
+        let mut erasure = self.find_erasure(&user, &id).await?;
+        erasure.log_index = erasure
+            .log_index
+            .max(users::read::read_refused_index(user.shard.group.reader(), &user.key)?);
         self.queue_slice_erasures(user.key, id.hash(), &erasure, caller.token.as_ref());
-        let members = self.collect_member_erasures(user.shard, &erasure).await;
-        let slices: Vec<_> = erasure.slices.iter().map(slice_to_proto).collect();
+        let slices = join_all(Vec::from_iter(
+            erasure.slices.iter().map(|slice| self.report_slice(id.hash(), slice)),
+        ));
+        let (members, slices) =
+            futures::join!(self.collect_member_erasures(user.shard, &erasure), slices);
         let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
         let members_done = members.iter().all(|member| member.stores.iter().all(is_settled));
-        Ok(v1::Erasure {
+        let report = v1::Erasure {
             id: id.to_string(),
             asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
             erased_at: time_to_rfc3339(erasure.erased_at).unwrap_or_default(),
-            done: members_done && slices.iter().all(|slice| slice.done),
+            done: members_done && slices.iter().all(|slice| slice.clean),
             members,
             slices,
+            due_at: time_to_rfc3339(erasure.due_at),
+            signature: None,
+        };
+        Ok(v1::Erasure {
+            signature: self.users.receipt_signer.sign_erasure(&report, self.context.now()),
+            ..report
         })
     }
 
@@ -192,25 +224,44 @@ impl ErasureService {
         shard: &UserShard,
         erasure: &ErasureProgress,
     ) -> Vec<v1::MemberErasure> {
-        let request = ErasureRequest {
+        let (context, now) = (&self.context, self.context.now());
+        let days = KeptDays {
+            tombstone: count_trace_days(&context.policy, context.domain(), now),
+            decisions: context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now),
+        };
+        let to_proto =
+            |(node, role, answer): (NodeId, &str, Option<ErasureAnswer>)| v1::MemberErasure {
+                node: node.name.to_string(),
+                role: role.to_owned(),
+                reachable: answer.is_some(),
+                stores: stores_to_proto(erasure, answer.as_ref(), &days),
+            };
+        self.ask_members(shard, erasure).await.into_iter().map(to_proto).collect()
+    }
+
+    async fn are_members_done(&self, shard: &UserShard, erasure: &ErasureProgress) -> bool {
+        let members = self.ask_members(shard, erasure).await;
+        members
+            .iter()
+            .all(|(.., answer)| answer.as_ref().is_some_and(|it| is_member_done(erasure, it)))
+    }
+
+    async fn ask_members(
+        &self,
+        shard: &UserShard,
+        erasure: &ErasureProgress,
+    ) -> Vec<(NodeId, &'static str, Option<ErasureAnswer>)> {
+        let request = &ErasureRequest {
             format: FORMAT,
             group: shard.group.id().to_string(),
             log_index: erasure.log_index,
             erased_ms: erasure.erased_at.0,
         };
-        let members = group_members(&shard.group).into_iter().map(|(node, role)| {
-            let request = &request;
-            async move {
-                let answer = self.fetch_erasure_status(&node, request).await;
-                v1::MemberErasure {
-                    node: node.name.to_string(),
-                    role: role.to_owned(),
-                    reachable: answer.is_some(),
-                    stores: stores_to_proto(erasure, answer.as_ref().map(MemberAnswer)),
-                }
-            }
+        let members = group_members(&shard.group).into_iter().map(|(node, role)| async move {
+            let answer = self.fetch_erasure_status(&node, request).await;
+            (node, role, answer)
         });
-        join_all(members).await
+        join_all(Vec::from_iter(members)).await
     }
 
     /// Fetches the progress of an erasure on a member; `None` if it does not answer.
@@ -248,6 +299,12 @@ impl ErasureService {
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
             unmarked: users::read::are_marks_expired(reader, erased)?,
             epoch: shard.cipher.oldest_epoch(),
+            clean_index: self.upkeep.clean_index(shard.group.id()),
+            rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),
+            backed_up_until_ms: self
+                .upkeep
+                .backed_up_until(shard.group.id(), (request.log_index, erased), self.context.now())
+                .map(|at| at.0),
         })
     }
 }

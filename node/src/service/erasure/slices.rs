@@ -8,21 +8,31 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_net::VerifiedPeer;
+use bailiwick_net::{RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::SliceErasureRequest;
+use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
+use bailiwick_proto::v1;
 use parking_lot::Mutex;
 
 use crate::crypto::UserKey;
 use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
+use crate::service::user_controls::time_to_rfc3339;
+use crate::users::read::read_erasure;
 use crate::users::{ErasureProgress, UserErasure};
 
 /// The most erasures in the queue of this node. Any other erasure continues when its receipt is read.
 const PENDING_ERASURES_MAX: usize = 1024;
 /// The time limit for a domain to erase a slice. After it, the domain is asked again.
 const ERASURE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The time that a report waits for the state of another domain's files.
+const FILES_TIMEOUT: Duration = Duration::from_millis(800);
+
+fn parse_receipt_hash(hash: &[u8]) -> Result<[u8; 32], Failure> {
+    hash.try_into().map_err(|_| Failure::invalid_field("receipt", "a receipt's hash has 32 bytes"))
+}
 
 /// An erasure that other domains have not confirmed yet.
 #[derive(Clone)]
@@ -126,6 +136,52 @@ impl ErasureService {
         self.users.propose_with_retry(shard, build).await.map(|_| ())
     }
 
+    /// Returns the status of another domain's slice. A domain that does not answer proves nothing.
+    pub(super) async fn report_slice(
+        &self,
+        receipt: [u8; 32],
+        (domain, erased_at): &(DomainId, Option<UnixMillis>),
+    ) -> v1::SliceErasure {
+        let (client, request) = (
+            self.users.remote_domains.with_timeout(FILES_TIMEOUT),
+            SliceFilesRequest { receipt: receipt.into() },
+        );
+        let pending = match erased_at {
+            None => Some("that domain has yet to confirm it"),
+            Some(_) => match client.ask_domain(domain, RpcMethod::SliceFiles, &request).await {
+                Some(SliceFilesAnswer { is_clean: true }) => None,
+                Some(_) => {
+                    Some("that domain's next daily rewrite, and the end of its older backups")
+                }
+                None => Some("that domain answers"),
+            },
+        };
+        v1::SliceErasure {
+            domain: domain.to_string(),
+            done: erased_at.is_some(),
+            at: erased_at.and_then(time_to_rfc3339),
+            clean: pending.is_none(),
+            pending: pending.map(str::to_owned),
+        }
+    }
+
+    /// Tells a user's home whether this domain's files are rid of the slice. Without a row, there was none.
+    pub(in crate::service) async fn check_slice_files(
+        &self,
+        request: &SliceFilesRequest,
+    ) -> Result<SliceFilesAnswer, Failure> {
+        let receipt = parse_receipt_hash(&request.receipt)?;
+        for shard in self.users.shards.iter() {
+            shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
+            if let Some(erasure) = read_erasure(shard.group.reader(), &receipt)? {
+                return Ok(SliceFilesAnswer {
+                    is_clean: self.are_members_done(shard, &erasure).await,
+                });
+            }
+        }
+        Ok(SliceFilesAnswer { is_clean: true })
+    }
+
     /// Erases this domain's slice of the token's user, on request of the user's home.
     pub(in crate::service) async fn erase_slice(
         &self,
@@ -143,15 +199,14 @@ impl ErasureService {
         request: &SliceErasureRequest,
         is_move: bool,
     ) -> Result<(), Failure> {
-        let receipt = request.receipt.as_slice().try_into();
-        let bad = |_| Failure::invalid_field("receipt", "a receipt's hash has 32 bytes");
         // No user reads a receipt here. Its row only records that the slice was erased.
         let erase = UserErasure {
-            receipt_hash: receipt.map_err(bad)?,
+            receipt_hash: parse_receipt_hash(&request.receipt)?,
             holder_hash: [0; 32],
             is_trainable: self.is_trainable(user)?,
             is_move,
             earlier_receipt: None,
+            deadline_days: 0,
         };
         self.erase_rows(user, &erase, UnixMillis(request.asked_ms)).await.map(|_| ())
     }

@@ -65,7 +65,7 @@ impl PendingEvents<'_> {
     /// Checks that all members of the group know the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
         let version_needed = |event: &UserEvent| match event.kind {
-            EventKind::Undo => LogVersion::EIGHTH,
+            EventKind::Undo => LogVersion::TENTH,
             EventKind::Cart | EventKind::Unblock => LogVersion::THIRD,
             _ => LogVersion::FIRST,
         };

@@ -1,5 +1,6 @@
 //! Gathers the decisions about one user from the logs of all nodes of the domain.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,8 @@ use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{AnyLink, Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
@@ -19,10 +22,12 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
+use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use crate::service::UserAccess;
 use crate::service::user_controls::time_to_rfc3339;
+use crate::users::read::{read_decision_subjects, read_unlinked_at};
 
 /// A node begins no further file of its log after this time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
@@ -34,6 +39,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) struct DecisionFinder {
     pub(crate) users: Arc<UserAccess>,
     pub(crate) mesh: Arc<Mesh>,
+    pub(crate) control: Arc<ControlState>,
     pub(crate) dir: PathBuf,
     pub(crate) scans: ScanQueue,
 }
@@ -45,7 +51,7 @@ impl DecisionFinder {
         user: &UserKey,
         before: Option<UnixMillis>,
         export: &mut v1::ExportResponse,
-    ) {
+    ) -> Result<(), Failure> {
         let search = DecisionSearch {
             row_key: user.as_bytes().to_vec(),
             before_ms: before.map_or(i64::MAX, |at| at.0),
@@ -54,16 +60,26 @@ impl DecisionFinder {
         nodes.sort();
         let searches = Vec::from_iter(nodes.iter().map(|node| self.search_node(node, &search)));
         let parts = join_all(searches).await;
-        let (mut records, mut since_ms) = (Vec::new(), 0);
+        let (mut records, mut since_ms, mut members) = (Vec::new(), 0, BTreeSet::new());
         for (node, part) in nodes.iter().zip(parts) {
             let Some(part) = part else {
                 export.missing_nodes.push(node.name.to_string());
                 continue;
             };
             since_ms = part.since_ms.max(since_ms);
+            members.extend(part.members);
             records.extend(part.records.into_iter().map(|record| (node, record)));
         }
-        records.sort_by_key(|(_, record)| record.at_ms);
+        export.lost_logs = self.list_lost_logs(&members);
+        export.missing_nodes.retain(|node| !export.lost_logs.contains(node));
+        export.missing_nodes.extend(export.lost_logs.iter().cloned());
+        let unlinked_at = read_unlinked_at(self.users.shards.shard_of(user)?.group.reader(), user)?;
+        records.retain(|(_, record)| Some(UnixMillis(record.at_ms)) > unlinked_at);
+        // While a log is handed over, two nodes have it.
+        records.sort_by(|(_, one), (_, other)| {
+            (one.at_ms, &one.log_id).cmp(&(other.at_ms, &other.log_id))
+        });
+        records.dedup_by(|(_, one), (_, other)| one.log_id == other.log_id);
         if let Some((_, dropped)) = records.iter().nth_back(FOUND_RECORDS_MAX) {
             since_ms = since_ms.max(dropped.at_ms + 1);
         }
@@ -75,6 +91,18 @@ impl DecisionFinder {
         records.retain(|(_, record)| record.at_ms >= since_ms && is_allowed(&record.home));
         export.decisions = records.into_iter().map(decision_to_proto).collect();
         export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
+        Ok(())
+    }
+
+    /// Returns the names of former members whose logs no node has, unless these would have expired by now.
+    fn list_lost_logs(&self, searched: &BTreeSet<u64>) -> Vec<String> {
+        let (context, ledger) = (&self.users.context, Arc::clone(&self.control.view().ledger));
+        let days =
+            context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, context.now());
+        let retired = ledger.list_retired_since(context.now().plus_ms(-i64::from(days) * DAY_MS));
+        let lost =
+            retired.filter(|(id, node)| node.domain == *context.domain() && !searched.contains(id));
+        BTreeSet::from_iter(lost.map(|(_, node)| node.name.to_string())).into_iter().collect()
     }
 
     async fn search_node(&self, node: &NodeId, search: &DecisionSearch) -> Option<FoundDecisions> {
@@ -104,7 +132,16 @@ impl DecisionFinder {
     async fn search_own_log(&self, search: DecisionSearch) -> Result<FoundDecisions, Failure> {
         let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
         self.users.context.decision_log.wait_for_queue().await;
-        let scan = move || find_decisions(&dir, &search, || Instant::now() < deadline);
+        let user = search.row_key.as_slice().try_into().map(UserKey::from_bytes);
+        let user = user.map_err(|_| Failure::invalid_field("row_key", "a row key has 32 bytes"))?;
+        let shard = self.users.shards.shard_of(&user)?;
+        // The user may have got a key a moment ago. Without a quorum, this replica's rows must do.
+        let _ = shard.group.read_barrier(self.users.context.time_limits.read_timeout).await;
+        let names = read_decision_subjects(shard.group.reader(), &shard.cipher, &user)?;
+        let subjects = [names.current.into(), names.unstored.into(), search.row_key];
+        let scan = move || {
+            find_decisions(&dir, (&subjects, search.before_ms), || Instant::now() < deadline)
+        };
         self.scans.run_scan(scan).await?.map_err(|error| {
             tracing::warn!(%error, "the decision log can't be searched");
             Failure::new(ErrorKind::Broken, error.to_string())

@@ -1,6 +1,7 @@
 //! The export of a user's data. The first page has everything but the later events.
 
 mod decisions;
+mod handover;
 mod scan_queue;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
 use crate::users::read::{EventReader, TimePosition};
-use crate::users::{StoredRequestFacts, UserEvent, UserReadError};
+use crate::users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
 
 /// The bytes of a page's events. The rest of a message is for blocks and decisions.
 const PAGE_BYTES_MAX: usize = 12 << 20;
@@ -55,8 +56,11 @@ impl UserService {
         export.interests = Some(interests_to_proto(record.interests.clone(), None));
         export.blocked = record.blocked_items.iter().map(|block| block.item.to_string()).collect();
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
+        export.profile = profile_to_proto(&record.profile);
         export.facts = record.facts.as_ref().map(facts_to_proto);
-        self.decisions.add_decisions(caller.require_token()?, &user.key, before, &mut export).await;
+        self.decisions
+            .add_decisions(caller.require_token()?, &user.key, before, &mut export)
+            .await?;
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
         {
@@ -101,6 +105,24 @@ fn facts_to_proto(facts: &StoredRequestFacts) -> v1::AppFacts {
         age_assurance: facts.age_assurance.to_string(),
         gpc: facts.gpc == bailiwick_core::policy::GlobalPrivacyControl::Sent,
     }
+}
+
+fn profile_to_proto(profile: &UserProfile) -> Vec<v1::ProfileItem> {
+    let mut entries = Vec::from_iter(profile.explicit.iter().chain(&profile.behavior));
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.at));
+    let listed = entries.iter().map(|entry| v1::ProfileItem {
+        item: entry.item.to_string(),
+        kind: Some(entry.kind.clone()),
+        at: time_to_rfc3339(entry.at),
+    });
+    listed
+        .chain(
+            profile
+                .older_items
+                .iter()
+                .map(|item| v1::ProfileItem { item: item.to_string(), ..Default::default() }),
+        )
+        .collect()
 }
 
 fn event_to_proto(event: &UserEvent) -> v1::Event {

@@ -1,6 +1,6 @@
 //! Decides past requests under two laws, and counts where the answers differ.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
@@ -13,8 +13,8 @@ use bailiwick_proto::store::DecisionRecord;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
 
-use crate::decision_log::chain::read_records;
-use crate::decision_log::record_to_input;
+use crate::decision_log::folder::{list_logs, list_record_files};
+use crate::decision_log::{LoggedRecord, record_to_input, visit_records};
 
 /// The most pairs of home and location whose laws are kept resolved.
 const PAIRS_MAX: usize = 4096;
@@ -150,18 +150,20 @@ impl LawComparison {
     ) -> ReplayedLog {
         let files = list_files_since(dir, since);
         let mut replayed = ReplayedLog { is_incomplete: files.is_err(), ..ReplayedLog::default() };
-        for path in files.unwrap_or_default().iter().rev() {
-            let Some(Ok(records)) = has_time().then(|| read_records(path)) else {
-                replayed.is_incomplete = true;
-                continue;
-            };
-            for record in records.iter().filter(|record| record.at_ms >= since.0) {
-                let Some(input) = record_to_input(record) else { continue };
+        for (_, path) in files.unwrap_or_default().iter().rev() {
+            let replay = |logged: LoggedRecord<'_>| {
+                let record = logged.to_record();
+                let Some(input) = record_to_input(&record).filter(|_| record.at_ms >= since.0)
+                else {
+                    return;
+                };
                 replayed.decisions += 1;
                 if let Some(changed) = self.replay_decision(input) {
-                    replayed.changes.add(add_user(changed, record));
+                    replayed.changes.add(add_user(changed, &record));
                 }
-            }
+            };
+            let is_whole = has_time() && visit_records(path, replay).is_ok();
+            replayed.is_incomplete |= !is_whole;
         }
         replayed
     }
@@ -190,11 +192,13 @@ impl LawComparison {
     }
 }
 
-/// Lists the log's files from a day on. Their names begin with their day.
-fn list_files_since(dir: &Path, since: UnixMillis) -> std::io::Result<BTreeSet<PathBuf>> {
-    let first = dir.join(since.utc_date().unwrap_or_default().to_string());
-    let mut paths: BTreeSet<_> =
-        std::fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<_>>()?;
-    paths.retain(|path| *path >= first && path.extension().is_some_and(|ending| ending == "log"));
-    Ok(paths)
+/// Lists the files of all logs from a day on, the oldest first.
+fn list_files_since(dir: &Path, since: UnixMillis) -> std::io::Result<Vec<(UnixMillis, PathBuf)>> {
+    let mut found = Vec::new();
+    for log in list_logs(dir)?.values() {
+        let files = list_record_files(log)?.into_iter().filter(|(name, _)| name.day_end() > since);
+        found.extend(files.map(|(name, path)| (name.began, path)));
+    }
+    found.sort();
+    Ok(found)
 }

@@ -48,7 +48,7 @@ pub struct UserAccess {
     pub(in crate::service) shards: UserShards,
     pub(in crate::service) remote_domains: RemoteDomainClient,
     pub(in crate::service) trust: SharedTrust,
-    receipt_signer: ReceiptSigner,
+    pub(in crate::service) receipt_signer: ReceiptSigner,
 }
 
 impl UserAccess {

@@ -50,7 +50,7 @@ pub(in crate::users) fn apply(
         if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
             let counted =
                 CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
-            count_user(batch, counter_key(item), &counted, event.weight, now)?;
+            count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
             count_pairs(batch, (day, now), &salt, event)?;
@@ -175,9 +175,11 @@ fn insert_mark(
     batch.put(key, Vec::new()).map(|()| true)
 }
 
-fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) {
+/// Deletes some marks of the days before `day`. Returns whether more may be left.
+pub(super) fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
     let old = batch.stored_keys(&mark_key(0, &[]), &mark_key(day, &[]), EXPIRED_MARKS_MAX);
-    old.into_iter().for_each(|key| batch.delete(key.to_vec()));
+    old.iter().for_each(|key| batch.delete(key.to_vec()));
+    old.len() == EXPIRED_MARKS_MAX
 }
 
 /// Returns two marks under a day's salt: one of the user at the item, and one of the event.

@@ -4,17 +4,19 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    ConsentChange, ConsentRow, InterestsRow, KeyRow, LinkedEvents, PersonBody, PersonChange,
-    SliceNote, SlicesRow, UsersCommand, UsersRefusal, WrappedKey,
+    ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange, SliceNote,
+    SlicesRow, TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
 };
 use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::{anonymous_events, erase, user_events};
+use super::user_writer::UserWriter;
+use super::{anonymous_events, erase, event_rows, expire, user_events};
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::users::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::users::rows::event::EventKind;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::users::rows::row_cipher::RowCipher;
 use crate::users::rows::schema::{FORMAT, UsersRowKind};
@@ -41,13 +43,24 @@ pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefu
     }
 }
 
+/// The part of a log that a replica applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AppliedPart {
+    /// Every command.
+    #[default]
+    All,
+    /// After this time only erasures, choices and blocks. A restore to an earlier time must not undo them.
+    WishesAfter(UnixMillis),
+}
+
 /// Computes the writes and the outcome of a command. It reads rows and changes none.
 pub(in crate::users) fn apply_command(
     cipher: &RowCipher,
     at: CommandPosition,
     command: &[u8],
     view: &StateView<'_>,
-) -> Result<(CommandWrites, CommandOutcome), ApplyError> {
+    part: AppliedPart,
+) -> Result<(CommandWrites, Result<CommandOutcome, CommandRefusal>), ApplyError> {
     let command = decode_command(command).inspect_err(|refusal| {
         if refusal.code == UsersRefusal::Newer {
             CommandDecodeError::Newer.halt_if_newer(at, view);
@@ -55,24 +68,49 @@ pub(in crate::users) fn apply_command(
     })?;
     let now = UnixMillis(command.at_ms);
     let mut batch = CommandBatch::new(cipher, view, at);
-    let outcome = match command.change {
-        Some(Change::Person(change)) => change_user(&mut batch, &change, now),
-        Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, &change, now),
-        Some(Change::Erase(change)) => erase::apply(&mut batch, &change, now),
-        Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, &change, now),
-        None => Err(CommandRefusal::unknown_change().into()),
+    let only_wishes = matches!(part, AppliedPart::WishesAfter(time) if now > time);
+    let has_heads = at.log_version >= LogVersion::TENTH;
+    let outcome = match &command.change {
+        Some(Change::Aggregate(_) | Change::Expire(_)) if only_wishes => {
+            Ok(CommandOutcome::default())
+        }
+        Some(Change::Person(change)) => change_user(&mut batch, change, now, only_wishes),
+        Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
+        Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
+        Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
+        Some(Change::Expire(change)) if has_heads => expire::apply(&mut batch, change, now),
+        Some(Change::Expire(_)) | None => Err(CommandRefusal::unknown_change().into()),
     };
     let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
     if is_newer && at.log_version >= LogVersion::THIRD {
         CommandDecodeError::Newer.halt_if_newer(at, view);
     }
-    Ok((batch.into_writes(), outcome?))
+    match (outcome, &command.change) {
+        (Err(ApplyError::Refused(refusal)), Some(Change::Person(change)))
+            if has_heads && refusal.code == UsersRefusal::Erased =>
+        {
+            note_refused_key(&mut batch, change)?;
+            Ok((batch.into_writes(), Err(refusal)))
+        }
+        (outcome, _) => Ok((batch.into_writes(), Ok(outcome?))),
+    }
+}
+
+/// A command from before an erasure brings the erased key into the log again. The erasure must outlast that entry too.
+fn note_refused_key(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &PersonChange,
+) -> Result<(), ApplyError> {
+    let at = tombstone_key(&parse_user_key(&change.row_key)?);
+    let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
+    batch.put_plain(at, &TombstoneRow { refused_index: batch.log_index(), ..row })
 }
 
 fn change_user(
     batch: &mut CommandBatch<'_, '_>,
     change: &PersonChange,
     now: UnixMillis,
+    only_wishes: bool,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let erasure =
@@ -81,18 +119,24 @@ fn change_user(
     let (proposed_key, body) = unseal_change(batch.cipher, &user, change)?;
     let asked_at = UnixMillis(change.asked_ms);
     let missing = || ApplyError::from(CommandRefusal::unknown_change());
-    let body = body.change.ok_or_else(missing)?;
-    if let Body::Events(events) = &body {
-        return record_events(batch, &user, proposed_key, events, (&erasure, asked_at, now));
+    let mut body = body.change.ok_or_else(missing)?;
+    if let Body::Events(linked) = &mut body {
+        if only_wishes {
+            let is_instruction = |kind: &str| kind.parse().is_ok_and(EventKind::is_instruction);
+            linked.events.retain(|event| is_instruction(&event.kind) || is_instruction(&event.of));
+        }
+        return record_events(batch, &user, proposed_key, linked, (&erasure, asked_at, now));
     }
     erasure.check_not_erased_since(asked_at)?;
-    let key = proposed_key.resolve_key(batch, &user)?;
-    match body {
-        Body::Consent(change) => put_consent(batch, &user, &key, &change, now),
-        Body::Interests(row) => put_interests(batch, &user, &key, row),
-        Body::Slice(note) => record_slice(batch, &user, &key, &note),
+    let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, now)?;
+    writer.note_use(now);
+    let outcome = match body {
+        Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
+        Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
+        Body::Slice(note) => record_slice(batch, &user, &writer.key, &note),
         Body::Events(_) => Ok(CommandOutcome::default()),
-    }
+    }?;
+    writer.finish(batch).map(|()| outcome)
 }
 
 pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
@@ -100,32 +144,8 @@ pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
     bytes.map(UserKey::from_bytes).map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
 }
 
-/// The data key that a command brings.
-struct ProposedKey {
-    wrapped_key: WrappedKey,
-    data_key: DataKey,
-}
-
-impl ProposedKey {
-    /// Returns the data key that seals the user's rows. If the user has none yet, the command's key becomes the
-    /// user's key.
-    fn resolve_key(
-        self,
-        batch: &mut CommandBatch<'_, '_>,
-        user: &UserKey,
-    ) -> Result<DataKey, ApplyError> {
-        let at = UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user);
-        let stored = batch.get(&at).map(|row| RowCipher::decode_wrapped_key(&row)).transpose()?;
-        match stored {
-            Some(stored) if stored == self.wrapped_key => {}
-            Some(stored) => return Ok(batch.cipher.unwrap_data_key(user, &stored)?),
-            None => {
-                batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key) })?;
-            }
-        }
-        Ok(self.data_key)
-    }
-}
+/// The data key that a command brings, wrapped and open.
+type ProposedKey = (WrappedKey, DataKey);
 
 /// Unwraps the command's data key, and opens the body with it.
 fn unseal_change(
@@ -140,7 +160,7 @@ fn unseal_change(
     let plain = key.open_body(&cipher.body_context(user), sealed)?;
     let body = PersonBody::decode(plain.as_slice())
         .map_err(|_| CommandRefusal::malformed("the body could not be read"))?;
-    Ok((ProposedKey { wrapped_key: wrapped, data_key: key }, body))
+    Ok(((wrapped, key), body))
 }
 
 /// Records the events, except those from before an erasure.
@@ -171,23 +191,26 @@ fn record_events(
             ..CommandOutcome::default()
         });
     }
-    let key = proposed_key.resolve_key(batch, user)?;
-    let outcome = user_events::apply(batch, user, &key, &remaining, events, now)?;
+    let mut writer = UserWriter::open_or_create(batch, user, proposed_key, now)?;
+    // Facts alone are a use too, or nothing would ever end them.
+    if remaining.is_empty() {
+        writer.note_use(now);
+    }
+    let outcome = user_events::apply(batch, &mut writer, &remaining, events, now)?;
+    writer.finish(batch)?;
     Ok(CommandOutcome { erased, ..outcome })
 }
 
 fn put_consent(
     batch: &mut CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
+    writer: &mut UserWriter,
     change: &ConsentChange,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let has_times = batch.log_version() >= LogVersion::NINTH;
     let mut patch = ConsentPatch::from_change(change)?;
     patch.merged = patch.merged.filter(|_| has_times);
-    let at = UsersRowKind::Consent.user_row_key(DEFAULT_TENANT, user);
-    let row: Option<ConsentRow> = batch.get_sealed(key, &at)?;
+    let row = writer.read_consent(batch)?;
     let before = row.as_ref().map(ConsentState::from_row).transpose();
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
     let before = before.unwrap_or_default();
@@ -197,10 +220,11 @@ fn put_consent(
         false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },
     };
     if to_row(&after) != to_row(&before) {
-        batch.put_sealed(key, at, &to_row(&after))?;
+        writer.put_consent(batch, to_row(&after))?;
     }
     if after.left_at.is_some() && before.left_at.is_none() {
-        erase::remove_from_counters(batch, user, key, None)?;
+        event_rows::uncount_events(batch, writer, usize::MAX)?;
+        writer.head.iter_mut().for_each(|head| head.counted_days.clear());
     }
     Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
 }

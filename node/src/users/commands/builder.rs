@@ -14,7 +14,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, ErasePerson, LinkedEvents, NoteErased,
+    AggregateBody, AggregateEvent, AggregateEvents, ErasePerson, Expire, LinkedEvents, NoteErased,
     PersonBody, PersonChange, SliceNote, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::store::reader::StateReader;
@@ -41,6 +41,8 @@ const EVENTS_MAX: usize = SAMPLED_EVENTS_MAX << 14;
 /// [`SAMPLE_END`]. Hashes are spread evenly, so these are one in 2^14.
 const SAMPLED_EVENTS_MAX: usize = 64;
 const SAMPLE_END: u16 = 4;
+/// The same for buckets, which have about 32 events each.
+const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
 
 /// The error for a command that could not be built. Nothing was proposed.
 #[derive(Debug, thiserror::Error)]
@@ -96,6 +98,8 @@ pub struct UserErasure {
     pub is_move: bool,
     /// The `receipt_hash` of the user's last erasure.
     pub earlier_receipt: Option<[u8; 32]>,
+    /// The days that the user's pack gives for an erasure.
+    pub deadline_days: u32,
 }
 
 /// Builds the commands of one group. It reads keys and salts from the local replica.
@@ -234,9 +238,16 @@ impl CommandBuilder {
             marks: Some(self.cipher.wrap_marks_key(user, &marks)?),
             learnable: erase.is_trainable,
             is_move: erase.is_move,
+            deadline_days: erase.deadline_days,
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
         };
         Ok(self.encode_command(Change::Erase(change), now))
+    }
+
+    /// Deletes what is past its time. It needs log version 10.
+    #[must_use]
+    pub fn expire(&self, change: Expire, now: UnixMillis) -> Pinned<Bytes> {
+        self.encode_command(Change::Expire(change), now)
     }
 
     /// Records that `domain` has erased its slice. `receipt` is the hash of the erasure receipt's id.
@@ -417,7 +428,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
             cipher.unwrap_marks_key(&user, &marks)?;
         }
-        Some(Change::Erased(_)) => {}
+        Some(Change::Erased(_) | Change::Expire(_)) => {}
         None => return Err(CommandRefusal::unknown_change().into()),
     }
     Ok(())
@@ -425,13 +436,17 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
 
 /// Checks that the user may store more events. The number of stored events is estimated.
 fn check_room_for_events(reader: &StateReader, user: &UserKey) -> Result<(), CommandBuildError> {
-    let key = |id: u16| {
-        UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id.to_be_bytes()])
-    };
-    let (from, to) = (key(0), key(SAMPLE_END));
-    let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
-    let found = reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)?;
-    match found.len() < SAMPLED_EVENTS_MAX {
+    let mut sampled = 0;
+    for (kind, end) in
+        [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)]
+    {
+        let [from, to] =
+            [0, end].map(|id| kind.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id.to_be_bytes()]));
+        let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
+        sampled +=
+            reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)?.len();
+    }
+    match sampled < SAMPLED_EVENTS_MAX {
         true => Ok(()),
         false => {
             let reason = format!("about {EVENTS_MAX} events are stored, no more fit");

@@ -1,26 +1,27 @@
 //! The erasure of a user. It deletes all of the user's rows, and removes the user from the counters.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_proto::store::{
-    ConsentRow, ErasePerson, ErasedLearning, ErasureRow, EventRow, FactsRow, NoteErased,
-    ProfileRow, SliceErasure, SlicesRow,
+    ErasePerson, ErasedLearning, ErasureRow, NoteErased, SliceErasure, SlicesRow,
 };
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
-use super::user_events::item_user_key;
-use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
+use super::event_rows::uncount_events;
+use super::user_writer::{UserWriter, delete_user};
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::users::rows::bucket::open_bucket;
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::counters::{day_of, uncount_user};
-use crate::users::rows::event::UserEvent;
-use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::users::rows::row_cipher::RowCipher;
-use crate::users::rows::schema::{FORMAT, UsersRowKind, VersionedRow, erasure_row_key};
+use crate::users::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
 use crate::users::rows::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
 
+/// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
+const MARKS_MAX: usize = 10_000;
 /// The number of bytes of the hashes in a command.
 const HASH_BYTES: usize = 32;
 
@@ -75,19 +76,24 @@ pub(in crate::users) fn apply(
         holder: change.holder.clone(),
         ..ErasureRow::default()
     };
-    if let Some(wrapped) = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, &user)) {
-        let wrapped = RowCipher::decode_wrapped_key(&wrapped)?;
-        row.epoch = row.epoch.max(wrapped.epoch);
-        let target =
-            ErasureTarget { person: user, key: batch.cipher.unwrap_data_key(&user, &wrapped)? };
-        target.check_no_later_choice(batch, asked_at)?;
-        row.learning = target.training_exposure(batch, change.learnable)?.into();
-        row.slices = target.pending_slices(batch)?;
-        remove_from_counters(batch, &user, &target.key, Some(&tombstone))?;
+    let mut opened = UserWriter::open(batch, &user);
+    if batch.log_version() >= LogVersion::TENTH {
+        row.deadline_days = change.deadline_days;
+        opened = match skip_damaged(opened)? {
+            Some(whole) => Ok(whole),
+            None => skip_damaged(UserWriter::open_without_head(batch, &user)),
+        };
     }
-    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
-        batch.delete_prefix(&kind.user_row_key(DEFAULT_TENANT, &user));
+    if let Some(writer) = opened? {
+        let key_row = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, &user));
+        row.epoch =
+            row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+        check_no_later_choice(batch, &writer, asked_at)?;
+        row.learning = training_exposure(batch, &writer, change.learnable)?.into();
+        row.slices = pending_slices(batch, &writer)?;
+        uncount_and_mark(batch, &writer, &tombstone)?;
     }
+    delete_user(batch, &user);
     let mut tombstone = tombstone.row().clone();
     if batch.log_version() >= LogVersion::NINTH {
         tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
@@ -115,125 +121,61 @@ fn inherit_pending_slices(
     Ok(())
 }
 
-/// The user that a command erases, with the key of the user's rows.
-struct ErasureTarget {
-    person: UserKey,
-    key: DataKey,
-}
-
-impl ErasureTarget {
-    fn read_row<M: VersionedRow>(
-        &self,
-        batch: &CommandBatch<'_, '_>,
-        kind: UsersRowKind,
-    ) -> Result<Option<M>, ApplyError> {
-        let value = batch.get(&kind.user_row_key(DEFAULT_TENANT, &self.person));
-        let at = kind.user_row_key(DEFAULT_TENANT, &self.person);
-        let opened = value.map(|value| skip_damaged(batch.cipher.open_row(&self.key, &at, &value)));
-        Ok(opened.transpose()?.flatten())
-    }
-
-    /// Refuses the erasure if the user made a choice after asking for it. A request that was held up must not
-    /// undo that.
-    fn check_no_later_choice(
-        &self,
-        batch: &CommandBatch<'_, '_>,
-        asked_at: UnixMillis,
-    ) -> Result<(), ApplyError> {
-        match self.read_row::<ConsentRow>(batch, UsersRowKind::Consent)? {
-            Some(consent) if asked_at.0 < consent.asked_ms => {
-                Err(CommandRefusal::superseded().into())
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns whether training sums may contain data of the user. They contain none if the user has no
-    /// interactions, or if no app sent the facts that decide about training.
-    fn training_exposure(
-        &self,
-        batch: &CommandBatch<'_, '_>,
-        is_trainable: bool,
-    ) -> Result<ErasedLearning, ApplyError> {
-        let facts = self.read_row::<FactsRow>(batch, UsersRowKind::Facts)?;
-        let profile =
-            self.read_row::<ProfileRow>(batch, UsersRowKind::Profile)?.unwrap_or_default();
-        let has_interactions = !profile.explicit.is_empty() || !profile.behaviour.is_empty();
-        Ok(match (facts.is_some() && has_interactions, is_trainable) {
-            (false, _) => ErasedLearning::No,
-            (true, false) => ErasedLearning::Perhaps,
-            (true, true) => ErasedLearning::Yes,
-        })
-    }
-
-    fn pending_slices(
-        &self,
-        batch: &CommandBatch<'_, '_>,
-    ) -> Result<Vec<SliceErasure>, ApplyError> {
-        let row = self.read_row::<SlicesRow>(batch, UsersRowKind::Slices)?.unwrap_or_default();
-        let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
-        Ok(row.domains.into_iter().map(pending).collect())
-    }
-}
-
-/// Removes the user from the items' counters. With a tombstone, it also marks the ids of recent events.
-pub(super) fn remove_from_counters(
-    batch: &mut CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
-    tombstone: Option<&PendingTombstone>,
-) -> Result<(), ApplyError> {
-    let prefix = UsersRowKind::ItemUser.user_row_key(DEFAULT_TENANT, user);
-    let mut item_users =
-        BTreeSet::from_iter(batch.stored_rows(&prefix).iter().map(|row| row.key.to_vec()));
-    for (event, counted_day) in read_events(batch, user, key)? {
-        if let Some(mark) = tombstone.and_then(|tombstone| tombstone.event_mark_key(&event)) {
-            batch.put(mark, Vec::new())?;
-        }
-        let is_counted =
-            event.is_positive() && item_users.remove(&item_user_key(user, key, &event));
-        // Rows of earlier builds don't name the day on which they counted. There the oldest event counted,
-        // on its own day.
-        if let Some(day) = counted_day.or_else(|| day_of(event.at)).filter(|_| is_counted) {
-            uncount_user(batch, &event.item, day)?;
-        }
-    }
-    if tombstone.is_none() {
-        batch.delete_prefix(&prefix);
-    }
-    Ok(())
-}
-
-/// Returns the user's events with the day on which each one counted. Events that name this day come first.
-/// The oldest events come first among equals.
-fn read_events(
+/// Refuses the erasure if the user made a choice after asking for it. A request that was held up must not undo that.
+fn check_no_later_choice(
     batch: &CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
-) -> Result<Vec<(UserEvent, Option<u32>)>, ApplyError> {
-    let mut found = Vec::new();
-    for stored in batch.stored_rows(&UsersRowKind::Event.user_row_key(DEFAULT_TENANT, user)) {
-        let opened = batch.cipher.open_row::<EventRow>(key, &stored.key, &stored.value);
-        let Some(row) = skip_damaged(opened)? else { continue };
-        // An event that this build can't parse is erased all the same.
-        if let Ok(event) = UserEvent::from_row(&row) {
-            found.push((event, row.counted_day));
-        }
+    writer: &UserWriter,
+    asked_at: UnixMillis,
+) -> Result<(), ApplyError> {
+    match skip_damaged(writer.read_consent(batch))?.flatten() {
+        Some(consent) if asked_at.0 < consent.asked_ms => Err(CommandRefusal::superseded().into()),
+        _ => Ok(()),
     }
-    found.sort_by(|(a, day_a), (b, day_b)| {
-        let order = |event: &UserEvent, day: &Option<u32>| (day.is_none(), event.at);
-        order(a, day_a).cmp(&order(b, day_b)).then_with(|| a.id.as_str().cmp(b.id.as_str()))
-    });
-    Ok(found)
 }
 
-/// Skips a damaged row. It is damaged on every replica, so it is no reason to keep the user. A row whose key is
-/// missing only on this replica is an error.
-fn skip_damaged<T>(opened: Result<T, SealError>) -> Result<Option<T>, ApplyError> {
-    match opened {
-        Err(error) if error.is_local() => Err(error.into()),
-        opened => Ok(opened.ok()),
-    }
+/// Returns whether training sums may contain data of the user. They contain none if the user has no interactions, or if
+/// no app sent the facts that decide about training.
+fn training_exposure(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    is_trainable: bool,
+) -> Result<ErasedLearning, ApplyError> {
+    let facts = skip_damaged(writer.read_facts(batch))?.flatten();
+    let profile = skip_damaged(writer.read_profile(batch))?.flatten().unwrap_or_default();
+    let has_interactions = !profile.explicit.is_empty() || !profile.behaviour.is_empty();
+    Ok(match (facts.is_some() && has_interactions, is_trainable) {
+        (false, _) => ErasedLearning::No,
+        (true, false) => ErasedLearning::Perhaps,
+        (true, true) => ErasedLearning::Yes,
+    })
+}
+
+fn pending_slices(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+) -> Result<Vec<SliceErasure>, ApplyError> {
+    let row = batch.get_sealed::<SlicesRow>(&writer.key, &writer.row_key(UsersRowKind::Slices));
+    let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
+    Ok(skip_damaged(row)?.flatten().unwrap_or_default().domains.into_iter().map(pending).collect())
+}
+
+/// Removes the user from the items' counters, and marks the ids of recent events.
+fn uncount_and_mark(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    tombstone: &PendingTombstone,
+) -> Result<(), ApplyError> {
+    writer.update_counters(batch, &BTreeMap::new())?;
+    let rows = uncount_events(batch, writer, usize::MAX)?;
+    let mut marks =
+        Vec::from_iter(rows.iter().filter_map(|(event, _)| tombstone.event_mark_key(event)));
+    let buckets = writer.list_buckets(batch, 0, usize::MAX);
+    let events = buckets
+        .iter()
+        .flat_map(|row| open_bucket(batch.cipher, &writer.key, &row.key, &row.value))
+        .flatten();
+    marks.extend(events.filter_map(|event| tombstone.event_mark_key(&event)).take(MARKS_MAX));
+    marks.into_iter().try_for_each(|mark| batch.put(mark, Vec::new()))
 }
 
 /// Records that another domain has erased its slice, or that the erasure waits for one more domain.

@@ -4,5 +4,8 @@ pub(super) mod anonymous_events;
 pub(crate) mod apply;
 pub(super) mod builder;
 pub(super) mod erase;
+mod event_rows;
+mod expire;
 mod undo;
 pub(super) mod user_events;
+mod user_writer;

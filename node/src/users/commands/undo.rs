@@ -1,87 +1,88 @@
-//! Takes back events. The row of such an event becomes that of an undo with the same id, so the event does not return
-//! when it is sent again. Profile, blocks and counter become what the item's other events make them.
+//! Takes back events. Such an event becomes an undo with the same id, so it does not return when it is sent again.
+//! Profile, blocks and counter become what the item's other events make them.
 //!
 //! An undo that finds nothing stores nothing. So it needs no consent, and links no user to an item.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::EventRow;
+use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_proto::validate::UndoTarget;
 
-use super::user_events::item_user_key;
-use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use super::event_rows::convert_events;
+use super::user_writer::UserWriter;
 use crate::users::rows::blocks::BlockedItemsBuilder;
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::counters::{day_of, uncount_user};
-use crate::users::rows::event::{EventKind, UserEvent, event_row_key, profile_section};
-use crate::users::rows::outcome::ApplyError;
+use crate::users::rows::event::{EventKind, UserEvent, profile_section};
+use crate::users::rows::outcome::{ApplyError, CommandRefusal};
 use crate::users::rows::profile::ProfileBuilder;
-use crate::users::rows::schema::UsersRowKind;
-
-/// A stored event, with the day on which it counted its user for the item.
-type CountedEvent = (UserEvent, Option<u32>);
 
 /// The events about the items that one command's undos name.
 pub(super) struct UndoableEvents<'a> {
-    user: &'a UserKey,
-    key: &'a DataKey,
-    /// The keys of each item's event rows.
-    keys_by_item: BTreeMap<&'a str, Vec<Vec<u8>>>,
-    has_stored_keys: bool,
+    items: BTreeSet<&'a ItemId>,
+    /// `None` until an undo needs them.
+    events: Option<Vec<UserEvent>>,
 }
 
 impl<'a> UndoableEvents<'a> {
-    pub(super) fn new(user: &'a UserKey, key: &'a DataKey, events: &'a [UserEvent]) -> Self {
-        let items = events
-            .iter()
-            .filter(|event| event.undo.is_some())
-            .map(|undo| (undo.item.as_str(), Vec::new()));
-        Self { user, key, keys_by_item: items.collect(), has_stored_keys: false }
+    pub(super) fn new(events: &'a [UserEvent]) -> Self {
+        let undos = events.iter().filter(|event| event.undo.is_some());
+        Self { items: undos.map(|undo| &undo.item).collect(), events: None }
     }
 
-    /// Notes a row that the command itself writes.
-    pub(super) fn add_row(&mut self, event: &UserEvent, row_key: &[u8]) {
-        self.keys_by_item
-            .get_mut(event.item.as_str())
-            .into_iter()
-            .for_each(|keys| keys.push(row_key.to_vec()));
+    /// Notes an event that the command itself stores.
+    pub(super) fn add_event(&mut self, event: &UserEvent) {
+        if let Some(events) = self.events.as_mut().filter(|_| self.items.contains(&event.item)) {
+            events.push(event.clone());
+        }
     }
 
-    /// Applies an undo. Returns whether it found an event.
+    /// Applies an undo. Returns whether it found an event. The first one reads all events of the user.
     pub(super) fn take_back(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
+        writer: &mut UserWriter,
         (undo, target): (&UserEvent, &UndoTarget),
         profile: &mut ProfileBuilder,
         blocks: &mut BlockedItemsBuilder<'_>,
     ) -> Result<bool, ApplyError> {
-        if target
-            .event
-            .as_ref()
-            .is_some_and(|id| !batch.contains_key(&event_row_key(self.user, self.key, id)))
-        {
+        writer.head.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
+        if target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()? == Some(false) {
             return Ok(false);
         }
-        let is_meant = |(event, _): &CountedEvent| {
-            event.kind == target.kind
+        if self.events.is_none() {
+            convert_events(batch, writer, usize::MAX)?;
+            self.events =
+                Some(writer.select_events(batch, |event| self.items.contains(&event.item))?);
+        }
+        let events = self.events.get_or_insert_default();
+        let is_meant = |event: &mut UserEvent| {
+            (&event.item, event.kind) == (&undo.item, target.kind)
                 && target.event.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
         };
-        let (undone, left): (Vec<_>, Vec<_>) =
-            self.read_events(batch, undo.item.as_str())?.into_iter().partition(is_meant);
-        if undone.is_empty() {
-            return Ok(false);
-        }
-        for (UserEvent { id, at, .. }, _) in &undone {
+        let undone = Vec::from_iter(events.extract_if(.., is_meant));
+        let Some(oldest) = undone.iter().map(|event| event.at).min() else { return Ok(false) };
+        for UserEvent { id, at, .. } in undone {
             let target = Some(UndoTarget { kind: target.kind, event: Some(id.clone()) });
-            self.write_event(
-                batch,
-                &UserEvent { id: id.clone(), at: *at, undo: target, ..undo.clone() },
-                None,
-            )?;
+            writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
         }
-        self.recount_user(batch, &undone, &left)?;
-        let left = Vec::from_iter(left.into_iter().map(|(event, _)| event));
+        let left = Vec::from_iter(events.iter().filter(|event| event.item == undo.item).cloned());
+        if let Some(head) =
+            writer.head.as_mut().filter(|_| !left.iter().any(UserEvent::is_positive))
+        {
+            head.counted_days.remove(undo.item.as_str());
+        }
+        Self::rebuild_item(batch, (undo, target, oldest), &left, profile, blocks).map(|()| true)
+    }
+
+    /// Makes the profile and the blocks of the undo's item what its events that are `left` make them. What an expired
+    /// event has made of them stays. `oldest` is the time of the first event that was undone.
+    fn rebuild_item(
+        batch: &CommandBatch<'_, '_>,
+        (undo, target, oldest): (&UserEvent, &UndoTarget, UnixMillis),
+        left: &[UserEvent],
+        profile: &mut ProfileBuilder,
+        blocks: &mut BlockedItemsBuilder<'_>,
+    ) -> Result<(), ApplyError> {
         let unblocked_at = left
             .iter()
             .filter(|event| event.kind == EventKind::Unblock)
@@ -89,7 +90,7 @@ impl<'a> UndoableEvents<'a> {
             .max();
         let holds =
             |event: &&UserEvent| !event.kind.is_instruction() || Some(event.at) > unblocked_at;
-        if profile.remove_entry(undo.item.as_str(), target.kind) {
+        if profile.remove_entry(undo.item.as_str(), target.kind, left) {
             let is_in_entry = |event: &&UserEvent| {
                 event.kind != EventKind::Block
                     && profile_section(event.kind) == profile_section(target.kind)
@@ -105,83 +106,16 @@ impl<'a> UndoableEvents<'a> {
             profile.remove_follow(undo.item.as_str());
         }
         if target.kind.is_instruction() {
-            match left
-                .iter()
+            let undoes_all_blocks = target.kind == EventKind::Block && target.event.is_none();
+            let since = if undoes_all_blocks { i64::MIN } else { oldest.0 };
+            blocks.remove_block(batch, &undo.item, since..=i64::MAX)?;
+            let is_block =
+                |event: &&UserEvent| matches!(event.kind, EventKind::Block | EventKind::Dislike);
+            left.iter()
                 .filter(holds)
-                .find(|event| matches!(event.kind, EventKind::Block | EventKind::Dislike))
-            {
-                Some(block) => blocks.add_block(batch, block)?,
-                None => {
-                    _ = blocks.remove_block(
-                        batch,
-                        &UserEvent { at: UnixMillis(i64::MAX), ..undo.clone() },
-                    )?
-                }
-            }
+                .filter(is_block)
+                .try_for_each(|block| blocks.add_block(batch, block))?;
         }
-        Ok(true)
-    }
-
-    /// Returns the events about an item. The first call reads all events of the user, since no key names the item.
-    fn read_events(
-        &mut self,
-        batch: &CommandBatch<'_, '_>,
-        item: &str,
-    ) -> Result<Vec<CountedEvent>, ApplyError> {
-        if !std::mem::replace(&mut self.has_stored_keys, true) {
-            for stored in
-                batch.stored_rows(&UsersRowKind::Event.user_row_key(DEFAULT_TENANT, self.user))
-            {
-                let row: EventRow = batch.cipher.open_row(self.key, &stored.key, &stored.value)?;
-                self.keys_by_item
-                    .get_mut(row.item.as_str())
-                    .into_iter()
-                    .for_each(|keys| keys.push(stored.key.to_vec()));
-            }
-        }
-        let mut events = Vec::new();
-        for row_key in self.keys_by_item.get(item).into_iter().flatten() {
-            if let Some(row) = batch.get_sealed::<EventRow>(self.key, row_key)? {
-                events.push((UserEvent::from_row(&row)?, row.counted_day));
-            }
-        }
-        Ok(events)
-    }
-
-    fn write_event(
-        &self,
-        batch: &mut CommandBatch<'_, '_>,
-        event: &UserEvent,
-        counted_day: Option<u32>,
-    ) -> Result<(), ApplyError> {
-        batch.put_sealed(
-            self.key,
-            event_row_key(self.user, self.key, &event.id),
-            &EventRow { counted_day, ..event.to_row() },
-        )
-    }
-
-    /// Passes the count on to another event that speaks for the item, or takes the user out of the item's counter.
-    fn recount_user(
-        &self,
-        batch: &mut CommandBatch<'_, '_>,
-        undone: &[CountedEvent],
-        left: &[CountedEvent],
-    ) -> Result<(), ApplyError> {
-        let Some((first, _)) = undone.first() else { return Ok(()) };
-        let (counted_day, mark) =
-            (undone.iter().find_map(|(_, day)| *day), item_user_key(self.user, self.key, first));
-        match left.iter().find(|(event, _)| event.is_positive()) {
-            Some((heir, _)) if counted_day.is_some() => self.write_event(batch, heir, counted_day),
-            None if batch.contains_key(&mark) => {
-                batch.delete(mark);
-                uncount_user(
-                    batch,
-                    &first.item,
-                    counted_day.or(day_of(first.at)).unwrap_or_default(),
-                )
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 }

@@ -51,7 +51,7 @@ fn read_counters<K>(
 ) -> Result<Vec<(K, GroupCount)>, UserReadError> {
     let mut counters = Vec::new();
     for (key, value) in scan_all(reader, &kind.row_key(DEFAULT_TENANT, &[]))? {
-        let row: CounterRow = decode_row(&value)?;
+        let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
         let count = GroupCount {
             users: row.people.max(row.day_best),
             unlinked_users: row.day_best,

@@ -1,18 +1,23 @@
 //! Reads a user's events page by page, so that a million of them need no more memory than one page.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
+use bailiwick_core::ids::EventId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_raft::store::reader::StateReader;
+use bailiwick_raft::store::machine::{KeyValue, StateReader};
 
 use super::{ROWS_PER_PAGE, UserReadError, UserRows};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
-use crate::users::rows::event::event_row_key;
+use crate::users::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
+use crate::users::rows::event::{event_row_key, hash_event_id};
 use crate::users::rows::schema::UsersRowKind;
 use crate::users::{RowCipher, UserEvent};
 
 /// The most bytes of an exported event without its three ids.
 const FIXED_EVENT_BYTES: usize = 68;
+/// The number of buckets read at once.
+const BUCKETS_PER_PAGE: usize = 24;
 
 /// The time and the id of an event.
 pub type TimePosition = (i64, String);
@@ -39,6 +44,10 @@ impl<'a> EventReader<'a> {
         user: &UserKey,
     ) -> Result<Self, UserReadError> {
         Ok(Self { cipher, rows: UserRows::open(reader, cipher, user)? })
+    }
+
+    pub(super) fn from_rows(rows: UserRows<'a>) -> Self {
+        Self { cipher: rows.cipher, rows: Some(rows) }
     }
 
     /// Reads the oldest events after a position. Rows are stored by hash, so each page reads all of them.
@@ -81,20 +90,31 @@ impl<'a> EventReader<'a> {
 
     /// Returns whether an event with the same id is stored.
     pub fn has_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
-        let Some(user) = &self.rows else { return Ok(false) };
-        Ok(user.reader.get(&event_row_key(&user.person, &user.key, &event.id))?.is_some())
+        Ok(self.find_event(&event.id)?.is_some())
     }
 
     /// Returns whether an event with the same id, but another item or kind, is stored.
     pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
-        let Some(user) = &self.rows else { return Ok(false) };
-        let key = event_row_key(&user.person, &user.key, &event.id);
-        let Some(value) = user.reader.get(&key)? else { return Ok(false) };
-        let stored = UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?;
-        Ok((&stored.item, stored.kind) != (&event.item, event.kind))
+        Ok(self
+            .find_event(&event.id)?
+            .is_some_and(|stored| (&stored.item, stored.kind) != (&event.item, event.kind)))
     }
 
-    fn visit_all(&self, mut visit: impl FnMut(UserEvent)) -> Result<(), UserReadError> {
+    fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {
+        let Some(user) = &self.rows else { return Ok(None) };
+        let key = event_row_key(&user.person, &user.key, id);
+        if let Some(value) = user.reader.get(&key)? {
+            return Ok(Some(UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?));
+        }
+        let Some(row) = read_buckets(user, &hash_event_id(&user.key, id), 1)?.pop() else {
+            return Ok(None);
+        };
+        Ok(open_bucket(self.cipher, &user.key, &row.key, &row.value)?
+            .into_iter()
+            .find(|event| event.id == *id))
+    }
+
+    pub(super) fn visit_all(&self, mut visit: impl FnMut(UserEvent)) -> Result<(), UserReadError> {
         let mut next = Some(Vec::new());
         while let Some(after) = next {
             let page = self.scan_rows(&after)?;
@@ -104,21 +124,51 @@ impl<'a> EventReader<'a> {
         Ok(())
     }
 
-    /// The position is the keyed hash of an event's id, without the user's key.
+    /// The position is the keyed hash of an event's id. Events move from rows of their own to buckets, so reading in that
+    /// order misses none.
     fn scan_rows(&self, after: &[u8]) -> Result<EventPage<Vec<u8>>, UserReadError> {
-        let mut page = EventPage { events: Vec::new(), next: None };
-        let Some(user) = &self.rows else { return Ok(page) };
+        let Some(user) = &self.rows else {
+            return Ok(EventPage { events: Vec::new(), next: None });
+        };
         let prefix = UsersRowKind::Event.user_row_key(DEFAULT_TENANT, &user.person);
-        let after = [&prefix, after].concat();
-        let rows = user.reader.scan_prefix(&prefix, Some(&after), ROWS_PER_PAGE)?;
+        let rows =
+            user.reader.scan_prefix(&prefix, Some(&[&prefix, after].concat()), ROWS_PER_PAGE)?;
+        let (buckets, mut events) = (read_buckets(user, after, BUCKETS_PER_PAGE)?, Vec::new());
         for row in &rows {
-            let opened = self.cipher.open_row(&user.key, &row.key, &row.value)?;
-            page.events.push(UserEvent::from_row(&opened)?);
+            events.push(UserEvent::from_row(
+                &self.cipher.open_row(&user.key, &row.key, &row.value)?,
+            )?);
         }
-        let last = rows.get(ROWS_PER_PAGE - 1);
-        page.next = last.and_then(|row| row.key.get(prefix.len()..)).map(<[u8]>::to_vec);
-        Ok(page)
+        for row in &buckets {
+            events.extend(open_bucket(self.cipher, &user.key, &row.key, &row.value)?);
+        }
+        let last_row = rows.get(ROWS_PER_PAGE - 1).and_then(|row| row.key.get(prefix.len()..));
+        let last_bucket = buckets
+            .get(BUCKETS_PER_PAGE - 1)
+            .map(|row| [key_to_bound(&row.key), u64::MAX].map(u64::to_be_bytes).concat());
+        let next = last_row.map(<[u8]>::to_vec).into_iter().chain(last_bucket).min();
+        // Most users have one page of buckets, which needs no hashes.
+        if after.is_empty() && rows.is_empty() && next.is_none() {
+            return Ok(EventPage { events, next });
+        }
+        let mut by_hash = BTreeMap::from_iter(
+            events.into_iter().map(|event| (hash_event_id(&user.key, &event.id), event)),
+        );
+        by_hash.retain(|hash, _| {
+            after < &hash[..] && next.as_ref().is_none_or(|last| hash[..] <= last[..])
+        });
+        Ok(EventPage { events: by_hash.into_values().collect(), next })
     }
+}
+
+/// Reads the first buckets from the one that would hold `hash`.
+fn read_buckets(
+    user: &UserRows<'_>,
+    hash: &[u8],
+    limit: usize,
+) -> Result<Vec<KeyValue>, UserReadError> {
+    let [from, to] = [hash_to_bound(hash), u64::MAX].map(|bound| bucket_key(&user.person, bound));
+    Ok(user.reader.scan_range((Bound::Included(&from), Bound::Included(&to)), limit)?)
 }
 
 fn estimate_bytes(event: &UserEvent) -> usize {

@@ -2,6 +2,7 @@
 //! block out.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::BLOCKED_ITEMS_MAX;
@@ -67,16 +68,17 @@ impl<'k> BlockedItemsBuilder<'k> {
         Ok(())
     }
 
-    /// Takes back the block of the event's item, unless the block is newer than the event. Returns whether it did.
+    /// Takes back the block of an item, if it was made within these times. Returns whether it did.
     pub(in crate::users) fn remove_block(
         &mut self,
         batch: &CommandBatch<'_, '_>,
-        event: &UserEvent,
+        item: &ItemId,
+        made_ms: RangeInclusive<i64>,
     ) -> Result<bool, ApplyError> {
-        let part = self.part_of(&event.item);
+        let part = self.part_of(item);
         let Some(row) = self.load_parts_once(batch)?.get_mut(&part) else { return Ok(false) };
         let is_taken_back =
-            |block: &Block| block.item == event.item.as_str() && block.at_ms <= event.at.0;
+            |block: &Block| block.item == item.as_str() && made_ms.contains(&block.at_ms);
         let Some(at) = row.blocks.iter().position(is_taken_back) else { return Ok(false) };
         row.blocks.remove(at);
         self.changed_parts.push(part);

@@ -1,8 +1,10 @@
 //! The writes of one command, which take effect together or not at all.
 
 use std::collections::BTreeMap;
+use std::ops::{Bound, RangeInclusive};
 
 use bailiwick_core::limits::VALUE_BYTES_MAX;
+use bailiwick_proto::store::{Sealed, SealedRow};
 use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -10,8 +12,8 @@ use prost::Message;
 
 use super::outcome::{ApplyError, CommandRefusal};
 use super::row_cipher::{RowCipher, decode_row};
-use super::schema::VersionedRow;
-use crate::crypto::{DataKey, RowNonce};
+use super::schema::{FORMAT, VersionedRow};
+use crate::crypto::{DataKey, RowNonce, SealContext};
 
 /// The rows of a command before they are written. A command that is refused half-way drops the batch, and
 /// nothing has changed.
@@ -77,14 +79,34 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
 
     /// Returns the keys of stored rows in a range, without this command's own writes.
     pub(in crate::users) fn stored_keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Bytes> {
-        use std::ops::Bound::{Excluded, Included};
-        let rows = self.view.scan_range((Included(from), Excluded(to)), limit);
+        let rows = self.view.scan_range((Bound::Included(from), Bound::Excluded(to)), limit);
         rows.into_iter().map(|row| row.key).collect()
     }
 
-    /// Returns the stored rows under a prefix, without this command's own writes.
+    /// Returns the first stored rows of a range of keys, without this command's own writes.
+    pub(in crate::users) fn stored_range(
+        &self,
+        keys: RangeInclusive<&[u8]>,
+        limit: usize,
+    ) -> Vec<KeyValue> {
+        self.view.scan_range((Bound::Included(*keys.start()), Bound::Included(*keys.end())), limit)
+    }
+
+    /// Returns the stored rows under a prefix, unless this command has deleted them.
     pub(in crate::users) fn stored_rows(&self, prefix: &[u8]) -> Vec<KeyValue> {
-        self.view.scan_prefix(prefix, None, usize::MAX)
+        self.next_stored_rows(prefix, None, usize::MAX)
+    }
+
+    /// Does the same for the first `limit` stored rows after a key.
+    pub(in crate::users) fn next_stored_rows(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Vec<KeyValue> {
+        let mut rows = self.view.scan_prefix(prefix, after, limit);
+        rows.retain(|row| self.writes.get(&row.key[..]) != Some(&None));
+        rows
     }
 
     /// Deletes every stored row under a prefix.
@@ -118,15 +140,42 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         key: Vec<u8>,
         message: &M,
     ) -> Result<(), ApplyError> {
+        let body = Some(self.seal(data_key, &key, message)?);
+        self.put_plain(key, &SealedRow { format: FORMAT, body })
+    }
+
+    /// Seals a message for the row with the key `at`.
+    pub(in crate::users) fn seal(
+        &mut self,
+        key: &DataKey,
+        at: &[u8],
+        message: &impl Message,
+    ) -> Result<Sealed, ApplyError> {
         let moment = RowNonce { log_index: self.applied_at.index, write_number: self.sealed_rows };
         self.sealed_rows += 1;
-        let value = self.cipher.seal_row(data_key, moment, &key, message)?;
-        self.put(key, value)
+        Ok(key.seal_row(
+            moment,
+            &SealContext::for_row(self.cipher.group(), at),
+            &message.encode_to_vec(),
+        )?)
     }
 
     /// Deletes a row.
     pub(in crate::users) fn delete(&mut self, key: Vec<u8>) {
         self.writes.insert(key, None);
+    }
+
+    /// Runs a part of a command. If all replicas refuse it, its writes are dropped and the command goes on.
+    pub(in crate::users) fn try_part<T>(
+        &mut self,
+        part: impl FnOnce(&mut Self) -> Result<T, ApplyError>,
+    ) -> Result<Option<T>, ApplyError> {
+        let before = self.writes.clone();
+        match part(self) {
+            Err(ApplyError::Refused(_)) => self.writes = before,
+            done => return done.map(Some),
+        }
+        Ok(None)
     }
 
     /// Returns the writes.

@@ -67,15 +67,15 @@ impl CountingPolicy {
 
 /// The kind of user that is counted.
 pub(in crate::users) enum CountedUser {
-    /// A user with linked events, who is counted once for ever.
+    /// A user with linked events, who is counted once, for as long as the profile has the item.
     Linked,
     /// A user with anonymous events, who is counted once a day. From log version 7 on, the event's own day is known.
     Anonymous { day: u32, event_day: Option<u32> },
 }
 
 /// Returns the key of an item's counter.
-pub(in crate::users) fn counter_key(item: &ItemId) -> Vec<u8> {
-    UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_str().as_bytes()])
+pub(in crate::users) fn counter_key(item: &str) -> Vec<u8> {
+    UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_bytes()])
 }
 
 /// Adds one user with `weight` to the counter of an item or a pair.
@@ -110,7 +110,7 @@ pub(in crate::users) fn count_user(
 /// deleted, so that no trace of the user remains.
 pub(in crate::users) fn uncount_user(
     batch: &mut CommandBatch<'_, '_>,
-    item: &ItemId,
+    item: &str,
     day: u32,
 ) -> Result<(), ApplyError> {
     let key = counter_key(item);

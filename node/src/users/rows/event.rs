@@ -180,10 +180,14 @@ pub(in crate::users) fn check_event_count(events: usize) -> Result<(), CommandRe
     Ok(())
 }
 
-/// Returns the key of an event's row.
+/// Returns the key of an event's own row, which it has before log version 10.
 pub(in crate::users) fn event_row_key(user: &UserKey, key: &DataKey, event: &EventId) -> Vec<u8> {
-    let id = key.keyed_hash("event", &[event.as_str().as_bytes()]);
-    UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id])
+    UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &hash_event_id(key, event)])
+}
+
+/// Returns the keyed hash by which a user's events are ordered.
+pub(in crate::users) fn hash_event_id(key: &DataKey, event: &EventId) -> [u8; 16] {
+    key.keyed_hash("event", &[event.as_str().as_bytes()])
 }
 
 #[cfg(test)]

@@ -5,14 +5,11 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
     Service,
 };
-use bailiwick_proto::store::{DecisionFacts, FactsRow};
+use bailiwick_proto::store::DecisionFacts;
 use bailiwick_raft::types::LogVersion;
 
-use super::command_batch::CommandBatch;
 use super::consent::ConsentState;
-use super::outcome::{ApplyError, CommandRefusal};
-use super::schema::{FORMAT, UsersRowKind};
-use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use super::outcome::CommandRefusal;
 use crate::users::{KnownUser, UserClaim};
 
 /// The facts that a decision was based on, without the choices that the user may have changed since.
@@ -109,31 +106,21 @@ impl StoredRequestFacts {
     }
 }
 
-/// Merges the facts into the stored ones. If a command brings none, the stored facts stay.
-pub(in crate::users) fn store_facts(
-    batch: &mut CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
-    facts: Option<&DecisionFacts>,
+/// Returns the stored facts after a command that states some.
+pub(in crate::users) fn merge_facts(
+    stored: Option<&DecisionFacts>,
+    facts: &DecisionFacts,
+    log_version: LogVersion,
     now: UnixMillis,
-) -> Result<(), ApplyError> {
-    let Some(facts) = facts else { return Ok(()) };
+) -> Result<Option<DecisionFacts>, CommandRefusal> {
     let parse = StoredRequestFacts::from_proto::<CommandRefusal>;
     let mut stated = parse(facts)?;
-    let at = UsersRowKind::Facts.user_row_key(DEFAULT_TENANT, user);
-    let stored = batch.get_sealed::<FactsRow>(key, &at)?.and_then(|row| row.facts);
-    let facts = if batch.log_version() >= LogVersion::NINTH {
-        stated.stated_at = stated.stated_at.min(now);
-        let known =
-            KnownUser { facts: stored.as_ref().map(parse).transpose()?, ..KnownUser::default() };
-        known.merge(UserClaim::Token(&stated))?.facts.map(|merged| merged.to_proto())
-    } else {
-        Some(DecisionFacts { stated_ms: 0, ..facts.clone() })
-    };
-    if facts == stored {
-        return Ok(());
+    if log_version < LogVersion::NINTH {
+        return Ok(Some(DecisionFacts { stated_ms: 0, ..facts.clone() }));
     }
-    batch.put_sealed(key, at, &FactsRow { format: FORMAT, facts })
+    stated.stated_at = stated.stated_at.min(now);
+    let known = KnownUser { facts: stored.map(parse).transpose()?, ..KnownUser::default() };
+    Ok(known.merge(UserClaim::Token(&stated))?.facts.map(|merged| merged.to_proto()))
 }
 
 impl From<IdError> for CommandRefusal {

@@ -93,10 +93,21 @@ impl From<SealError> for ApplyError {
     }
 }
 
+/// Skips what is damaged. It is damaged on every replica, so it is no reason to keep the user. A key that is missing only
+/// on this replica is an error.
+pub(in crate::users) fn skip_damaged<T>(
+    opened: Result<T, ApplyError>,
+) -> Result<Option<T>, ApplyError> {
+    match opened {
+        Err(ApplyError::Refused(_)) => Ok(None),
+        opened => opened.map(Some),
+    }
+}
+
 /// The outcome of a command that was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CommandOutcome {
-    /// The number of new events.
+    /// The number of new events, or of those that an expiry has deleted.
     pub accepted: u32,
     /// The number of events that were already stored.
     pub duplicates: u32,
@@ -106,6 +117,10 @@ pub struct CommandOutcome {
     pub undone: u32,
     /// The number of accepted undos that found nothing. They are not stored.
     pub unmatched: u32,
+    /// Whether an expiry has left work for the same command again.
+    pub is_unfinished: bool,
+    /// The number of unreadable buckets that an expiry has deleted.
+    pub damaged: u32,
     /// The consent after a command that changes it.
     pub consent: Option<ConsentState>,
 }
@@ -130,6 +145,8 @@ impl CommandOutcome {
             erased: outcome.past,
             undone: outcome.undone,
             unmatched: outcome.unmatched,
+            is_unfinished: outcome.is_unfinished,
+            damaged: outcome.damaged,
             consent: consent.map_err(|e| CommandRefusal::malformed(e.to_string()))?,
         })
     }

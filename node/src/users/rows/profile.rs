@@ -38,13 +38,29 @@ impl ProfileBuilder {
     }
 
     /// Removes what the events of one kind have made of an item: its whole entry in their section. Returns whether the
-    /// profile knew the item there.
-    pub(in crate::users) fn remove_entry(&mut self, item: &str, kind: EventKind) -> bool {
+    /// profile knew the item there. An entry stays if it is that of an expired event, which `left` can't make again.
+    pub(in crate::users) fn remove_entry(
+        &mut self,
+        item: &str,
+        kind: EventKind,
+        left: &[UserEvent],
+    ) -> bool {
         let part = match profile_section(kind) {
             ProfileSection::Excluded => return false,
             ProfileSection::Explicit => &mut self.row.explicit,
             ProfileSection::Behavior => &mut self.row.behaviour,
         };
+        let has_expired = |entry: &&mut Interaction| {
+            let mut kinds = left.iter().map(|event| event.kind).chain([kind]);
+            entry.item == item && kinds.all(|known| known.as_str() != entry.kind)
+        };
+        if let Some(entry) = part.iter_mut().find(has_expired) {
+            if left.iter().all(|event| event.kind != kind) {
+                entry.other_kinds &= !EventKindSet::from_iter([kind]).0;
+                self.changed = true;
+            }
+            return false;
+        }
         let before = part.len() + self.row.older.len();
         part.retain(|entry| entry.item != item);
         self.row.older.retain(|older| older != item);

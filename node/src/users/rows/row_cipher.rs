@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId};
-use bailiwick_proto::store::{KeyRow, SealedRow, WrappedKey};
-use prost::Message as _;
+use bailiwick_proto::store::{HeadRow, KeyRow, SealedRow, WrappedKey};
 
+use super::head::UserHead;
 use super::schema::{FORMAT, UsersRowKind, VersionedRow};
-use crate::crypto::{DEFAULT_TENANT, DataKey, KeyRing, RowNonce, SealContext, SealError, UserKey};
+use crate::crypto::{DEFAULT_TENANT, DataKey, KeyRing, SealContext, SealError, UserKey};
 
 /// The error for a group without users where a users group is needed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -157,6 +157,24 @@ impl RowCipher {
         row.key.ok_or(SealError::Malformed { what: KeyRow::WHAT })
     }
 
+    /// Opens a user's key row. Rows from before log version 10 have no head.
+    pub(in crate::users) fn open_key_row(
+        &self,
+        user: &UserKey,
+        row: &[u8],
+        has_counts: bool,
+    ) -> Result<(WrappedKey, DataKey, Option<UserHead>), SealError> {
+        let KeyRow { key, head, .. } = decode_row(row)?;
+        let wrapped = key.ok_or(SealError::Malformed { what: KeyRow::WHAT })?;
+        let key = self.unwrap_data_key(user, &wrapped)?;
+        let open = |sealed| {
+            let row = decode_row(&key.open_row(&self.key_context(user), &sealed)?)?;
+            UserHead::from_row(row, has_counts).ok_or(SealError::Malformed { what: HeadRow::WHAT })
+        };
+        let head = head.map(open).transpose()?;
+        Ok((wrapped, key, head))
+    }
+
     /// Opens the sealed value of the row with the key `at`.
     pub(in crate::users) fn open_row<M: VersionedRow>(
         &self,
@@ -167,19 +185,6 @@ impl RowCipher {
         let row: SealedRow = decode_row(value)?;
         let body = row.body.ok_or(SealError::Malformed { what: SealedRow::WHAT })?;
         decode_row(&key.open_row(&SealContext::for_row(&self.group, at), &body)?)
-    }
-
-    /// Seals the value of the row with the key `at`.
-    pub(super) fn seal_row<M: VersionedRow>(
-        &self,
-        key: &DataKey,
-        nonce: RowNonce,
-        at: &[u8],
-        message: &M,
-    ) -> Result<Vec<u8>, SealError> {
-        let context = SealContext::for_row(&self.group, at);
-        let body = key.seal_row(nonce, &context, &message.encode_to_vec())?;
-        Ok(SealedRow { format: FORMAT, body: Some(body) }.encode_to_vec())
     }
 }
 

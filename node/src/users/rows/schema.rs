@@ -1,7 +1,9 @@
 //! The schema of a users group: all kinds of rows.
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_proto::store::{CounterRow, ErasureRow, Expire, TombstoneRow};
 
+use super::row_cipher::decode_row;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 
 /// The version of the group's commands and rows.
@@ -16,10 +18,13 @@ pub const BLOCK_PARTS: u8 = 32;
 /// the user's key comes next (32 bytes).
 ///
 /// `*` marks values that are sealed under the user's data key. An id is a hash keyed with that data key.
+///
+/// From log version 10 on, the head holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events. A
+/// user's next command converts the earlier rows, or the scan does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum UsersRowKind {
-    /// user -> `KeyRow`: the wrapped data key.
+    /// user -> `KeyRow`: the wrapped data key, and the head*.
     Key = b'k',
     /// user -> `ConsentRow`*
     Consent = b'c',
@@ -35,6 +40,8 @@ pub enum UsersRowKind {
     Slices = b'v',
     /// user, id of an event -> `EventRow`*
     Event = b'e',
+    /// user, upper bound of the events' ids -> `BucketRow`*
+    Bucket = b'u',
     /// user, id of an item -> empty: the user is counted for the item.
     ItemUser = b'f',
     /// item -> `CounterRow`, in plain text: it counts users and names none.
@@ -51,11 +58,13 @@ pub enum UsersRowKind {
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
+    /// -> `ScanRow`, in plain text.
+    Scan = b'x',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -64,6 +73,7 @@ impl UsersRowKind {
         Self::Blocks,
         Self::Slices,
         Self::Event,
+        Self::Bucket,
         Self::ItemUser,
         Self::Counter,
         Self::Pair,
@@ -71,6 +81,7 @@ impl UsersRowKind {
         Self::Mark,
         Self::Tombstone,
         Self::Erasure,
+        Self::Scan,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -85,13 +96,15 @@ impl UsersRowKind {
             | Self::Blocks
             | Self::Slices
             | Self::Event
+            | Self::Bucket
             | Self::ItemUser => true,
             Self::Counter
             | Self::Pair
             | Self::Salt
             | Self::Mark
             | Self::Tombstone
-            | Self::Erasure => false,
+            | Self::Erasure
+            | Self::Scan => false,
         }
     }
 
@@ -165,11 +178,29 @@ roots! {
     BlocksRow: "a blocks row",
     SlicesRow: "a slices row",
     EventRow: "an event row",
+    HeadRow: "a head",
+    BucketRow: "a bucket of events",
+    ScanRow: "the row of the scan",
     CounterRow: "a counter row",
     OrderRow: "an order's row",
     SaltRow: "a salt row",
     TombstoneRow: "a tombstone",
     ErasureRow: "an erasure's row",
+}
+
+/// Returns whether a row that belongs to no living user is past its time.
+pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
+    match UsersRowKind::from_key(key) {
+        Some(UsersRowKind::Tombstone) => {
+            decode_row(value).is_ok_and(|row: TombstoneRow| row.erased_ms < limits.traces_before_ms)
+        }
+        Some(UsersRowKind::Erasure) => {
+            decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
+        }
+        Some(UsersRowKind::Counter | UsersRowKind::Pair) => decode_row(value)
+            .is_ok_and(|row: CounterRow| row.people == 0 && row.at_ms < limits.counters_before_ms),
+        _ => false,
+    }
 }
 
 /// Returns the key of an erasure's row, by the hash of the receipt's id.

@@ -114,12 +114,6 @@ fn marks_day(row: &TombstoneRow) -> Option<u32> {
     day_of(UnixMillis(row.erased_ms))?.checked_add(1)
 }
 
-/// Returns whether the marks of an erasure at the time `erased_at` are gone. Marks of days before `day` are.
-pub(in crate::users) fn marks_expired(day: u32, erased_at: UnixMillis) -> bool {
-    let last = day_of(erased_at).and_then(|day| day.checked_add(1));
-    last.is_none_or(|last| day > last)
-}
-
 fn erased_event_mark_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
     mark_key(day, &key.keyed_hash("erased event", &[id.as_str().as_bytes()]))
 }
@@ -153,6 +147,7 @@ impl PendingTombstone {
             life: erasure_epoch,
             marks: Some(wrapped),
             wished_ms: None,
+            refused_index: 0,
         };
         Ok(Self { row, marks_key: marks })
     }

@@ -21,7 +21,7 @@ fn wish(receipt: u8) -> UserErasure {
         holder_hash: [9; 32],
         is_trainable: true,
         earlier_receipt: Some([receipt - 1; 32]),
-        is_move: false,
+        ..UserErasure::default()
     }
 }
 
@@ -80,7 +80,7 @@ fn a_later_erasure_takes_over_the_domains_that_have_not_confirmed() {
 }
 
 /// Stores every kind of data of a user.
-fn a_whole_life(replica: &mut UsersReplica, who: &str) {
+pub(super) fn a_whole_life(replica: &mut UsersReplica, who: &str) {
     let reader = replica.reader();
     let key = test_user_key(who);
     let granted = ConsentPatch { consent: Some(Consent::Granted), ..ConsentPatch::default() };
@@ -122,7 +122,16 @@ fn a_whole_life(replica: &mut UsersReplica, who: &str) {
 
 #[test]
 fn every_row_of_a_person_goes() {
+    let tried = [LogVersion::NINTH, LogVersion::NEWEST].map(erase_a_whole_life).concat();
+    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
+        assert!(tried.contains(&kind), "{kind:?} is not tried");
+    }
+}
+
+/// Returns the kinds of rows that the user had.
+fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     let mut replica = UsersReplica::new();
+    replica.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
     let of_alice = |replica: &UsersReplica| -> Vec<UsersRowKind> {
@@ -131,20 +140,17 @@ fn every_row_of_a_person_goes() {
         theirs.filter_map(|row| UsersRowKind::from_key(&row.key)).collect()
     };
     let before = of_alice(&replica);
-    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
-        assert!(before.contains(&kind), "{kind:?} is not tried");
-    }
+    replica.log_version = LogVersion::NEWEST;
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
     assert_eq!(of_alice(&replica), [UsersRowKind::Tombstone]);
     assert_eq!(replica.read_user("p0"), None);
     assert!(replica.popularity.top_items(1, 9).is_empty());
-    let kept = read::read_events(&replica.reader(), &replica.cipher, &alice).unwrap();
-    let home = bailiwick_core::pinned::LocalDomain::from_certificate(replica.cipher.home().clone());
-    assert_eq!(kept.get_local(&home).unwrap().len(), 0);
+    assert_eq!(replica.read_events("p0"), []);
     let receipt = read::read_erasure(&replica.reader(), &[1; 32]).unwrap().unwrap();
     assert_eq!((receipt.asked_at, receipt.erased_at), (NOW.plus_ms(5), NOW.plus_ms(5)));
-    assert_eq!((receipt.epoch, receipt.slices), (1, vec![("us".parse().unwrap(), None)]));
+    assert_eq!(receipt.slices, [("us".parse().unwrap(), None)]);
+    before
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod anonymous_events;
 mod erasure;
 mod log_versions;
 mod properties;
+mod retention;
 mod undo;
 
 fn consent(consent: Consent) -> ConsentPatch {
@@ -92,10 +93,7 @@ fn events_feed_the_profile_once() {
     let applied = replica.record_events("alice", &events);
     assert_eq!((applied.accepted, applied.duplicates), (0, 5));
     assert_eq!(replica.read_user("alice").unwrap(), before);
-    let kept =
-        read::read_events(&replica.reader(), &replica.cipher, &test_user_key("alice")).unwrap();
-    let home = bailiwick_core::pinned::LocalDomain::from_certificate(replica.cipher.home().clone());
-    assert_eq!(kept.get_local(&home).unwrap().len(), 4);
+    assert_eq!(replica.read_events("alice").len(), 4);
 }
 
 #[test]
@@ -253,19 +251,19 @@ fn another_persons_row_does_not_open() {
     assert!(replica.cipher.unwrap_data_key(&alice, &wrapped).is_ok());
     let moved = replica.cipher.unwrap_data_key(&bob, &wrapped).unwrap_err();
     assert!(matches!(moved, SealError::DecryptionFailed { .. }), "{moved}");
-    // Within alice's rows, a profile does not open as a consent row.
+    // Within alice's rows, a bucket does not open as another row.
     let data_key = replica.cipher.unwrap_data_key(&alice, &wrapped).unwrap();
-    let profile = UsersRowKind::Profile.user_row_key(0, &alice);
-    let row = rows.iter().find(|row| *row.key == profile).unwrap();
+    let bucket = rows::bucket::bucket_key(&alice, u64::MAX);
+    let row = rows.iter().find(|row| *row.key == bucket).unwrap();
     let open = |at: &[u8]| {
         replica
             .cipher
-            .open_row::<bailiwick_proto::store::ProfileRow>(&data_key, at, &row.value)
+            .open_row::<bailiwick_proto::store::BucketRow>(&data_key, at, &row.value)
             .is_ok()
     };
-    assert!(open(&profile));
+    assert!(open(&bucket));
     assert!(!open(&UsersRowKind::Consent.user_row_key(0, &alice)));
-    assert!(!open(&UsersRowKind::Profile.user_row_key(0, &bob)));
+    assert!(!open(&rows::bucket::bucket_key(&bob, u64::MAX)));
 }
 
 #[test]

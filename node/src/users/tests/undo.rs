@@ -47,9 +47,6 @@ fn a_refund_of_one_order_leaves_the_other() {
 fn an_undo_that_finds_nothing_stores_nothing() {
     let mut replica = UsersReplica::new();
     replica.record_events("anna", &[test_event("e", "tent", "like")]);
-    let count_events = |replica: &UsersReplica| {
-        kinds(replica).iter().filter(|kind| **kind == UsersRowKind::Event).count()
-    };
     assert_eq!(replica.record_events("anna", &[undo("purchase", None)]).unmatched, 1);
-    assert_eq!(count_events(&replica), 1);
+    assert_eq!(replica.read_events("anna").len(), 1);
 }

@@ -56,6 +56,7 @@ pub struct TestCluster {
     bundle: TrustBundle,
     tokens: TokenSettings,
     minter: TokenMinter,
+    members: &'static [(&'static str, &'static str)],
     nodes: BTreeMap<&'static str, Running>,
     schedule: RetrainingSchedule,
     /// Gives the name in the certificate of each node.
@@ -97,6 +98,20 @@ impl TestCluster {
         naming: fn(&str) -> String,
         addition: &str,
     ) -> Self {
+        Self::with_members(&NODES, schedule, naming, addition).await
+    }
+
+    /// Starts the node of `us` alone. It has no peer that must confirm a jump of its clock.
+    pub async fn with_one_node() -> Self {
+        Self::with_members(&NODES[3..], RetrainingSchedule::NEVER, str::to_owned, "").await
+    }
+
+    async fn with_members(
+        members: &'static [(&'static str, &'static str)],
+        schedule: RetrainingSchedule,
+        naming: fn(&str) -> String,
+        addition: &str,
+    ) -> Self {
         let root = tempfile::tempdir().unwrap();
         let at = root.path();
         let mut bundle = TrustBundle { cluster: "test".parse().unwrap(), domains: BTreeMap::new() };
@@ -120,8 +135,8 @@ impl TestCluster {
         let nodes = BTreeMap::new();
         let ahead_ms = Arc::default();
         let mut world =
-            Self { root, net, bundle, tokens, minter, nodes, schedule, naming, ahead_ms };
-        for (name, _) in NODES {
+            Self { root, net, bundle, tokens, minter, members, nodes, schedule, naming, ahead_ms };
+        for (name, _) in members {
             world.revive(name).await;
         }
         world.until_ready().await;
@@ -148,14 +163,14 @@ impl TestCluster {
         self.ahead_ms.fetch_add(ms, Ordering::Relaxed);
     }
 
-    fn data_dir(&self, name: &str) -> PathBuf {
+    pub fn data_dir(&self, name: &str) -> PathBuf {
         self.root.path().join("nodes").join(name)
     }
 
     fn config(&self, name: &str, domain: &str) -> NodeConfig {
         let at = place(name);
         let root = self.root.path();
-        let others = NODES.iter().filter(|(other, _)| *other != name);
+        let others = self.members.iter().filter(|(other, _)| *other != name);
         let seed = |(other, _): &(&str, &str)| SeedPeer {
             name: (self.naming)(other).parse::<NodeName>().unwrap(),
             peer_address: address(place(other), 7000).into(),
@@ -183,6 +198,7 @@ impl TestCluster {
             learning: LearningSettings { schedule: self.schedule, ..LearningSettings::default() },
             ranking: RankingConfig::default(),
             cluster: Default::default(),
+            storage: Default::default(),
         }
     }
 
@@ -259,7 +275,8 @@ impl TestCluster {
     /// A living node that leads a group.
     pub fn leader(&self, group: &str) -> Option<&'static str> {
         let group = group.parse().unwrap();
-        let leads = |node: &Running| node.body.groups().get(&group).unwrap().is_leader();
+        let leads =
+            |node: &Running| node.body.groups().get(&group).is_some_and(|group| group.is_leader());
         self.nodes.iter().find(|(_, node)| leads(node)).map(|(name, _)| *name)
     }
 

@@ -33,8 +33,11 @@ fn merge_note(value: Value, note: Value) -> Value {
 
 /// Lets the fields of requests be `null`, as their reader does.
 fn allow_null_in_requests(mut schemas: Map<String, Value>) -> Value {
-    let requests =
-        schemas.values_mut().filter(|schema| schema.get("additionalProperties").is_some());
+    // Answers have filters too, so their schemas allow new fields.
+    let requests = schemas.iter_mut().filter_map(|(name, schema)| {
+        let is_filter = ["Filter", "AttributeCondition"].contains(&name.as_str());
+        (is_filter || schema.get("additionalProperties").is_some()).then_some(schema)
+    });
     let fields =
         requests.filter_map(|schema| schema.get_mut("properties")?.as_object_mut()).flatten();
     for kind in

@@ -1,0 +1,140 @@
+//! `bailiwick backup` and `bailiwick restore`.
+
+use std::path::{Path, PathBuf};
+
+use bailiwick_node::backup::{BackupError, BackupReader, restore_node};
+use bailiwick_node::config::{NodeConfig, RawConfig};
+use bailiwick_proto::edge::operation::Action;
+use bailiwick_proto::edge::{BackupOrder, RestoreOrder};
+use clap::{Args, Subcommand};
+
+use super::OperatorSession;
+use super::args::AccessArgs;
+use crate::setup::{OperationError, print_line};
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupArgs {
+    #[command(flatten)]
+    access: AccessArgs,
+    #[command(subcommand)]
+    command: BackupCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// Copy a new snapshot of each group, and end when the backup has all up to now.
+    Now {
+        /// Begin again where the backup is gone or damaged, and copy all models and decisions again.
+        #[arg(long)]
+        anew: bool,
+    },
+    /// Show the snapshots in the backup, and how far it reaches.
+    List(OfflineArgs),
+    /// Read the whole backup. The exit code is 1 if an object is missing, cut or changed.
+    Verify(OfflineArgs),
+}
+
+#[derive(Debug, Args)]
+struct OfflineArgs {
+    /// A node's configuration. With it, the command reads the backup itself and needs no running node.
+    #[arg(long)]
+    config: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// The configuration of the node. It must be stopped, with an empty data directory.
+    #[arg(long, default_value = "/etc/bailiwick/node.toml")]
+    config: PathBuf,
+    #[command(flatten)]
+    options: RestoreOptions,
+}
+
+#[derive(Debug, Default, Args)]
+pub(super) struct RestoreOptions {
+    /// Restore items and events as of this time, in RFC 3339. Later erasures, choices, blocks and law still hold.
+    #[arg(long)]
+    until: Option<jiff::Timestamp>,
+    /// Also restore the law and the catalog of a cluster with several domains. Only the first domain to return does this.
+    #[arg(long)]
+    whole_cluster: bool,
+    /// Restore without the objects that are missing or damaged, and say what is lost.
+    #[arg(long)]
+    skip_damaged: bool,
+}
+
+impl RestoreOptions {
+    pub(super) fn to_order(&self, lost_ms: Option<i64>) -> RestoreOrder {
+        RestoreOrder {
+            lost_ms,
+            until_ms: self.until.map(jiff::Timestamp::as_millisecond),
+            whole_cluster: self.whole_cluster,
+            skips_damage: self.skip_damaged,
+        }
+    }
+}
+
+/// Restores the node of a `cluster invite --restore`. Once that is done, the line starts it like any other.
+pub(crate) async fn restore_invited(
+    config: &Path,
+    order: RestoreOrder,
+) -> Result<(), OperationError> {
+    match restore_node(&load_config(config)?, order).await {
+        Err(BackupError::Living(why)) => tracing::info!("nothing is restored: {why}"),
+        restored => restored?.iter().for_each(|line| tracing::info!("{line}")),
+    }
+    Ok(())
+}
+
+fn load_config(path: &Path) -> Result<NodeConfig, OperationError> {
+    RawConfig::load(path).and_then(NodeConfig::try_from).map_err(OperationError::refused)
+}
+
+impl BackupArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        let (order, config) = match self.command {
+            BackupCommand::Now { anew: false } => (BackupOrder::Now, None),
+            BackupCommand::Now { anew: true } => (BackupOrder::Anew, None),
+            BackupCommand::List(offline) => (BackupOrder::List, offline.config),
+            BackupCommand::Verify(offline) => (BackupOrder::Verify, offline.config),
+        };
+        if let Some(config) = config {
+            let reader = BackupReader::open(&load_config(&config)?).await?;
+            let lines = if order == BackupOrder::List {
+                reader.describe().await?
+            } else {
+                vec![reader.verify().await?]
+            };
+            lines.into_iter().for_each(print_line);
+            return Ok(());
+        }
+        for access in self.access.for_each_domain() {
+            OperatorSession::open(&access)?.order_backup(order).await?;
+        }
+        Ok(())
+    }
+}
+
+impl OperatorSession {
+    async fn order_backup(&self, order: BackupOrder) -> Result<(), OperationError> {
+        let survey = self.fetch_report().await?;
+        print_line(format_args!("Domain {}", self.domain()));
+        let writes = matches!(order, BackupOrder::Now | BackupOrder::Anew);
+        if writes {
+            self.apply_everywhere(&survey, &Action::Backup(order.into())).await?;
+        }
+        let shown = if writes { BackupOrder::List } else { order };
+        self.apply_at(self.find_working_node(&survey, None)?, Action::Backup(shown.into())).await
+    }
+}
+
+impl RestoreArgs {
+    pub(crate) async fn run(self) -> Result<(), OperationError> {
+        let options = self.options.to_order(None);
+        restore_node(&load_config(&self.config)?, options).await?.into_iter().for_each(print_line);
+        print_line(
+            "Start this node, and then invite the others. No node of the lost domain may run again.",
+        );
+        Ok(())
+    }
+}

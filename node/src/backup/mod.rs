@@ -1,0 +1,122 @@
+//! The backup of a domain, in a folder or a bucket.
+//!
+//! ```text
+//! <domain>/<group>/manifest, spare/manifest
+//! <domain>/<group>/<ms>-<index>/snapshot/<part>       a chain: a snapshot, mostly one a day
+//! <domain>/<group>/<ms>-<index>/log/<first>-<last>    and the entries after it
+//! <domain>/models/manifest, <file>/<part>
+//! <domain>/decisions/<log>/manifest, <file>/<part>
+//! ```
+//! Each object is sealed under a key of the domain, and bound to its name. A manifest is written after what it names.
+//! No chain is ever rewritten: an erased user leaves the backup when the chains before the erasure expire.
+
+mod files;
+mod reader;
+mod restore;
+mod s3;
+mod store;
+mod writer;
+
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::failure::Failure;
+
+pub use self::reader::BackupReader;
+pub use self::restore::{check_empty, restore_node};
+pub(crate) use self::store::BackupStore;
+pub(crate) use self::writer::{BackupRound, BackupWriter};
+
+/// The place of a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BackupPlace {
+    /// A folder.
+    Folder(PathBuf),
+    /// A bucket of S3, and the prefix in it.
+    Bucket(String, String),
+}
+
+impl std::fmt::Display for BackupPlace {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Folder(path) => path.display().fmt(f),
+            Self::Bucket(bucket, prefix) => write!(f, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+impl FromStr for BackupPlace {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.strip_prefix("s3://").map(|rest| rest.split_once('/').unwrap_or((rest, ""))) {
+            Some((bucket, prefix)) if !bucket.is_empty() => {
+                Ok(Self::Bucket(bucket.into(), prefix.trim_matches('/').into()))
+            }
+            None if !text.is_empty() && !text.contains("://") => Ok(Self::Folder(text.into())),
+            _ => Err(format!("`{text}` is neither a folder nor s3://BUCKET/PREFIX")),
+        }
+    }
+}
+
+/// The settings of a backup.
+#[derive(Debug, Clone)]
+pub struct BackupSettings {
+    /// Its place.
+    pub place: BackupPlace,
+    /// The days that a restore can go back.
+    pub kept_days: u16,
+    /// The time between two copies of the log.
+    pub interval: Duration,
+}
+
+/// The reason why a backup can't be written or read. Each message says what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// The folder or the bucket refuses.
+    #[error(
+        "the place of the backup refuses: {0}; check `storage.backup`, and the rights or the AWS_ variables"
+    )]
+    Refused(String),
+    /// An object is missing, cut or changed.
+    #[error("{name} in the backup {what}")]
+    Damaged {
+        /// The object.
+        name: String,
+        /// The kind of damage.
+        what: &'static str,
+    },
+    /// The backup was sealed under another key.
+    #[error(
+        "{0} in the backup was sealed under another key: use the keys of the domain that made it"
+    )]
+    WrongKey(String),
+    /// A restore would overwrite data, or found a second domain beside the first.
+    #[error("{0}")]
+    Living(String),
+    /// The settings or the node's own files don't fit.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl BackupError {
+    fn other(error: impl std::fmt::Display) -> Self {
+        Self::Other(error.to_string())
+    }
+
+    fn damaged(name: &str, what: &'static str) -> Self {
+        Self::Damaged { name: name.to_owned(), what }
+    }
+
+    pub(crate) fn not_configured() -> Self {
+        Self::other("the node makes no backup: set `backup` in its table `[storage]`")
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        Self::new(ErrorKind::Broken, error.to_string())
+    }
+}

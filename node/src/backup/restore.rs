@@ -1,0 +1,353 @@
+//! Makes an empty node the only member of its domain's groups, with the state of the backup. It runs offline.
+//!
+//! The groups' own state machines apply the log to its end. That repeats erasures, withdrawals and blocks. A last entry
+//! with a far higher term and index names the new member, so no revision of the lost cluster is ahead of it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use bailiwick_base::durable;
+use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_net::ProcessIdentity;
+use bailiwick_proto::edge::RestoreOrder;
+use bailiwick_proto::store::BackupChain;
+use bailiwick_raft::adapter::log_storage::GroupLog;
+use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupStateMachine};
+use bailiwick_raft::store::data_dir::remove_tree;
+use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
+use bailiwick_raft::types::{Entry, GroupMember, LogId, LogVersion, Membership, Vote};
+use bailiwick_raft::wal::{LogOptions, RealDisk, WriteAheadLog};
+use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
+use openraft::{EntryPayload, RaftSnapshotBuilder as _};
+
+use super::reader::{find_unbroken, format_time, open_with_keys};
+use super::store::list_parts;
+use super::writer::chain_folder;
+use super::{BackupError, BackupReader};
+use crate::cluster::TERM_JUMP;
+use crate::config::NodeConfig;
+use crate::crypto::KeyRing;
+use crate::decision_log::folder::find_place;
+use crate::start::groups::{build_wide_machine, open_group};
+use crate::users::{AppliedPart, RowCipher, UsersMachine};
+
+/// More entries than a group takes between two copies of its log.
+const INDEX_JUMP: u64 = 1 << 24;
+/// The directory in which the node is put together. Its entries move up at the end, `meta` last.
+const UNFINISHED_DIR: &str = "restore.part";
+const RESTORED_ENTRIES: [&str; 5] = ["log", "snapshots", "models", "decisions", "meta"];
+
+struct NodeRestore {
+    backup: BackupReader,
+    options: RestoreOrder,
+    identity: ProcessIdentity,
+    ring: Arc<dyn KeyRing>,
+    log: WriteAheadLog,
+    store: StateStore,
+    report: Vec<String>,
+}
+
+/// The time of any command. Its leader has appended it.
+#[derive(prost::Message)]
+struct CommandTime {
+    #[prost(int64, tag = "2")]
+    at_ms: i64,
+}
+
+/// Checks that a directory holds no node's data.
+///
+/// # Errors
+/// [`BackupError::Living`].
+pub fn check_empty(data_dir: &Path) -> Result<(), BackupError> {
+    match RESTORED_ENTRIES.iter().any(|name| data_dir.join(name).exists()) {
+        true => Err(BackupError::Living(format!(
+            "{} holds a node's data, and a restore overwrites nothing: stop the node, and move them away",
+            data_dir.display()
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// Restores a node's empty data directory from the backup that its configuration names. Returns the result in words.
+///
+/// # Errors
+/// [`BackupError`]. The data directory is then as before.
+pub async fn restore_node(
+    config: &NodeConfig,
+    options: RestoreOrder,
+) -> Result<Vec<String>, BackupError> {
+    let (data_dir, unfinished) = (&config.data_dir, config.data_dir.join(UNFINISHED_DIR));
+    // The entries that an interrupted restore has moved up are its own.
+    if unfinished.join("meta").exists() && !data_dir.join("meta").exists() {
+        RESTORED_ENTRIES
+            .iter()
+            .try_for_each(|name| remove_tree(&data_dir.join(name)))
+            .map_err(BackupError::other)?;
+    }
+    check_empty(data_dir)?;
+    remove_tree(&unfinished).map_err(BackupError::other)?;
+    let restored = restore_into(&unfinished, config, options).await;
+    let moved =
+        RESTORED_ENTRIES.iter().filter(|name| restored.is_ok() && unfinished.join(name).exists());
+    let moved = moved
+        .into_iter()
+        .try_for_each(|name| durable::rename_file(&unfinished.join(name), &data_dir.join(name)));
+    moved.map_err(BackupError::other)?;
+    remove_tree(&unfinished).map_err(BackupError::other).and(restored)
+}
+
+async fn restore_into(
+    path: &Path,
+    config: &NodeConfig,
+    options: RestoreOrder,
+) -> Result<Vec<String>, BackupError> {
+    let (backup, identity, ring) = open_with_keys(config).await?;
+    backup.check_groups().await?;
+    let written_ms = backup
+        .store
+        .find_either_manifest(&GroupId::Control.to_string())
+        .await?
+        .map_or(0, |it| it.at_ms);
+    if options.lost_ms.is_some_and(|lost_ms| written_ms > lost_ms) {
+        let time = format_time(UnixMillis(written_ms));
+        return Err(BackupError::Living(format!(
+            "a node of the domain wrote the backup at {time}, after this invitation was made"
+        )));
+    }
+    let dir = DataDir::open(path, &identity.cluster, &identity.name).map_err(BackupError::other)?;
+    let log = WriteAheadLog::open(
+        Arc::new(RealDisk::default()),
+        &dir.log_path(),
+        dir.id(),
+        LogOptions::default(),
+    );
+    let (log, store) = (
+        log.map_err(BackupError::other)?,
+        StateStore::open(&dir, StoreOptions::default()).map_err(BackupError::other)?,
+    );
+    let mut restore = NodeRestore {
+        backup,
+        options,
+        identity,
+        ring: Arc::new(ring),
+        log,
+        store,
+        report: Vec::new(),
+    };
+    let mut has_other_domains = false;
+    for group in restore.backup.groups.clone() {
+        if group.pinned_to().is_none() && has_other_domains {
+            continue;
+        }
+        let (mut log, mut machine) = restore.replay_group(&group).await?;
+        let members = machine.reader().applied_state().membership;
+        has_other_domains = !options.whole_cluster
+            && members.membership().nodes().any(|(_, it)| it.domain != restore.identity.domain);
+        if has_other_domains {
+            restore.store.remove_group(&group).map_err(BackupError::other)?;
+            restore.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
+            continue;
+        }
+        restore.take_over(&mut log, &mut machine).await.map_err(BackupError::other)?;
+    }
+    restore.copy_files(path).await?;
+    Ok(restore.report)
+}
+
+impl NodeRestore {
+    /// Notes damage that the operator has accepted. Returns whether `outcome` is a success.
+    fn tolerate(
+        &mut self,
+        outcome: Result<(), BackupError>,
+        loss: &str,
+    ) -> Result<bool, BackupError> {
+        match outcome {
+            Err(error @ BackupError::Damaged { .. }) if self.options.skips_damage => {
+                self.report.push(format!("{error}: {loss}."))
+            }
+            Err(error @ BackupError::Damaged { .. }) => {
+                return Err(BackupError::other(format!(
+                    "{error}: put it back, or add --skip-damaged"
+                )));
+            }
+            outcome => return outcome.map(|()| true),
+        }
+        Ok(false)
+    }
+
+    async fn replay_group(
+        &mut self,
+        group: &GroupId,
+    ) -> Result<(GroupLog, GroupStateMachine), BackupError> {
+        let name = group.to_string();
+        self.tolerate(
+            self.backup.store.get_manifest(&name).await.map(drop),
+            "its spare stands in",
+        )?;
+        let manifest = self.backup.store.find_either_manifest(&name).await?;
+        let manifest = manifest
+            .ok_or_else(|| BackupError::damaged(&format!("{name}/manifest"), "is missing"))?;
+        self.backup.check_epoch(&manifest)?;
+        let until = self.options.until_ms.map(UnixMillis).filter(|_| *group != GroupId::Control);
+        let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring)) {
+            Ok(cipher) => Arc::new(
+                UsersMachine::new(cipher.into(), Arc::default())
+                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter)),
+            ),
+            Err(_) => build_wide_machine(group, Default::default()),
+        };
+        let opened = open_group(
+            &self.log,
+            &self.store,
+            (group.clone(), rules),
+            LogVersion::NEWEST,
+            BlockingExecutor::Pool,
+        );
+        let opened = opened.map_err(BackupError::other)?;
+        let (log, mut machine) = (opened.log, opened.machine);
+        let unbroken = manifest.chains.split_at(find_unbroken(&manifest)).1;
+        let early = unbroken
+            .iter()
+            .enumerate()
+            .filter(|(_, chain)| until.is_none_or(|until| chain.began_ms <= until.0));
+        for (first, chain) in early.rev() {
+            let installed = self.install_snapshot(&mut machine, group, chain).await;
+            if self.tolerate(installed, "an earlier snapshot stands in")? {
+                let applied = self.apply_log(&mut machine, group, unbroken.split_at(first).1).await;
+                if self
+                    .tolerate(applied, "all that followed is lost, also erasures and withdrawals")?
+                {
+                    let reached =
+                        UnixMillis(manifest.at_ms).min(until.unwrap_or(UnixMillis(i64::MAX)));
+                    self.report
+                        .push(format!("{group} is restored up to {}.", format_time(reached)));
+                }
+                return Ok((log, machine));
+            }
+        }
+        let earliest =
+            format_time(UnixMillis(unbroken.first().map_or(0, |chain| chain.began_ms + 1000)));
+        Err(BackupError::other(format!(
+            "the backup has no fitting snapshot of {group}; the earliest time for --until is {earliest}"
+        )))
+    }
+
+    async fn install_snapshot(
+        &self,
+        machine: &mut GroupStateMachine,
+        group: &GroupId,
+        chain: &BackupChain,
+    ) -> Result<(), BackupError> {
+        let mut receiver =
+            machine.receive_snapshot(chain.snapshot_bytes).map_err(BackupError::other)?;
+        for (part, _, bytes) in
+            list_parts(&format!("{}/snapshot", chain_folder(group, chain)), chain.snapshot_bytes)
+        {
+            receiver
+                .write(&self.backup.store.get_part(&part, bytes).await?)
+                .map_err(BackupError::other)?;
+        }
+        let file = receiver
+            .finish(chain.snapshot_sha256[..].try_into().unwrap_or_default())
+            .map_err(BackupError::other)?;
+        let meta = file.read_meta().map_err(BackupError::other)?;
+        machine.install_snapshot(&meta, file).await.map_err(BackupError::other)
+    }
+
+    async fn apply_log(
+        &self,
+        machine: &mut GroupStateMachine,
+        group: &GroupId,
+        chains: &[BackupChain],
+    ) -> Result<(), BackupError> {
+        let until =
+            self.options.until_ms.map(UnixMillis).filter(|_| matches!(group, GroupId::Catalog(_)));
+        let is_too_late = |entry: &Entry| match (&entry.payload, until) {
+            (EntryPayload::Normal(command), Some(until)) => {
+                <CommandTime as prost::Message>::decode(&command.as_bytes()[..])
+                    .is_ok_and(|time| time.at_ms > until.0)
+            }
+            _ => false,
+        };
+        for chain in chains {
+            let (objects, gap) = self.backup.list_log(group, chain).await?;
+            for name in objects {
+                let (mut entries, applied) = (
+                    self.backup.read_entries(&name).await?,
+                    machine.reader().applied_state().applied_index(),
+                );
+                entries.retain(|entry| entry.log_id.index > applied);
+                entries
+                    .iter_mut()
+                    .filter(|entry| is_too_late(entry))
+                    .for_each(|entry| entry.payload = EntryPayload::Blank);
+                let entries =
+                    futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
+                machine.apply(entries).await.map_err(BackupError::other)?;
+            }
+            gap?;
+        }
+        Ok(())
+    }
+
+    async fn take_over(
+        &self,
+        log: &mut GroupLog,
+        machine: &mut GroupStateMachine,
+    ) -> std::io::Result<()> {
+        let (reader, raft_id) = (machine.reader(), self.store.data_dir().raft_id());
+        let last = reader.applied_state().last_applied.unwrap_or(LogId::new_term_index(0, 0));
+        let log_id =
+            LogId::new_term_index(last.leader_id.term + TERM_JUMP, last.index + INDEX_JUMP);
+        let member = GroupMember::new(self.identity.to_node_location(), reader.log_version());
+        let alone = Membership::new(
+            vec![BTreeSet::from([raft_id])],
+            std::collections::BTreeMap::from([(raft_id, member)]),
+        );
+        let entry = Entry {
+            log_id,
+            payload: EntryPayload::Membership(alone.map_err(std::io::Error::other)?),
+        };
+        machine.apply(futures::stream::iter([Ok((entry, None))])).await?;
+        machine.get_snapshot_builder().await.build_snapshot().await?;
+        log.save_vote(&Vote::new(log_id.leader_id.term, raft_id)).await?;
+        log.purge(log_id).await
+    }
+
+    async fn copy_files(&mut self, data_dir: &Path) -> Result<(), BackupError> {
+        for folder in self.backup.list_file_folders().await? {
+            let dir = find_place(data_dir, &folder)
+                .ok_or_else(|| BackupError::damaged(&folder, "has a bad name"))?;
+            let files = match self.backup.store.get_manifest(&folder).await {
+                Ok(manifest) => manifest.files,
+                Err(error) => {
+                    self.tolerate(Err(error), "that folder is left out")?;
+                    continue;
+                }
+            };
+            durable::create_private_dir(&dir).map_err(BackupError::other)?;
+            for (name, length) in files {
+                let path = find_place(&dir, &name)
+                    .ok_or_else(|| BackupError::damaged(&folder, "names a bad file"))?;
+                let copied = self.copy_file(&format!("{folder}/{name}"), length, &path).await;
+                if !self.tolerate(copied, "that file is left out")? {
+                    fs::remove_file(&path).map_err(BackupError::other)?;
+                }
+            }
+            durable::sync_dir(&dir).map_err(BackupError::other)?;
+        }
+        Ok(())
+    }
+
+    async fn copy_file(&self, name: &str, length: u64, path: &Path) -> Result<(), BackupError> {
+        let mut file = File::create(path).map_err(BackupError::other)?;
+        for (part, _, bytes) in list_parts(name, length) {
+            file.write_all(&self.backup.store.get_part(&part, bytes).await?)
+                .map_err(BackupError::other)?;
+        }
+        file.sync_all().map_err(BackupError::other)
+    }
+}

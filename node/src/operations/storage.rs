@@ -1,0 +1,38 @@
+//! The orders about stored data: expiry, the handover of decisions, and the backup.
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_proto::edge::BackupOrder;
+use bailiwick_proto::failure::Failure;
+
+use super::operator::{OperatorService, to_failure};
+use crate::backup::{BackupError, BackupRound};
+use crate::upkeep::ScanOrder;
+
+impl OperatorService {
+    pub(super) async fn expire(&self, accepts_clock: bool) -> Result<Vec<String>, Failure> {
+        let expired = self
+            .upkeep
+            .expire(if accepts_clock { ScanOrder::NowByThisClock } else { ScanOrder::Now })
+            .await?;
+        self.cluster.machine.report("expiry", None);
+        Ok(Vec::from_iter((expired > 0).then(|| format!("{expired} events have expired."))))
+    }
+
+    pub(super) async fn adopt_decisions(&self, name: &str) -> Result<(), Failure> {
+        let node = NodeId {
+            name: name.parse().map_err(to_failure)?,
+            domain: self.cluster.context.domain().clone(),
+        };
+        self.users.decisions.adopt_logs(&node).await
+    }
+
+    pub(super) async fn handle_backup(&self, order: i32) -> Result<Vec<String>, Failure> {
+        let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
+        Ok(match BackupOrder::try_from(order).map_err(to_failure)? {
+            BackupOrder::List => backup.reader().describe().await?,
+            BackupOrder::Verify => vec![backup.reader().verify().await?],
+            BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(|()| Vec::new())?,
+            BackupOrder::Anew => backup.copy_all(BackupRound::Anew).await.map(|()| Vec::new())?,
+        })
+    }
+}

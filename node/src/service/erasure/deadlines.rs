@@ -1,0 +1,47 @@
+//! Finds the erasures that near the deadline of their pack, and are not done.
+
+use bailiwick_core::time::DAY_MS;
+
+use super::ErasureService;
+use crate::service::UserShard;
+use crate::users::ErasureProgress;
+
+/// An erasure is near its deadline once this share of its time is left.
+const LEFT_SHARE_DIVISOR: i64 = 6;
+/// Only the user can make another domain confirm. So a slice stops counting this long after the deadline.
+const SLICE_ALERT_MS: i64 = 7 * DAY_MS;
+
+impl ErasureService {
+    /// Counts those of a group's erasures that are near their deadline or past it, and not done.
+    pub(crate) async fn count_late(
+        &self,
+        shard: &UserShard,
+        mut erasures: Vec<ErasureProgress>,
+    ) -> usize {
+        let now = self.context.now();
+        erasures
+            .retain(|it| it.due_at.0 - now.0 < (it.due_at.0 - it.asked_at.0) / LEFT_SHARE_DIVISOR);
+        erasures.sort_by_key(|erasure| erasure.log_index);
+        // Members finish erasures in the order of the log, so a bisection finds the first open one.
+        let known_done = self.upkeep.done_indexes.lock().get(shard.group.id()).copied();
+        let (mut done, mut open) =
+            (erasures.partition_point(|it| Some(it.log_index) <= known_done), erasures.len());
+        while let Some(erasure) = erasures.get(done.midpoint(open)).filter(|_| done < open) {
+            match self.are_members_done(shard, erasure).await {
+                true => done = done.midpoint(open) + 1,
+                false => open = done.midpoint(open),
+            }
+        }
+        // A member that is away for an hour must not reopen them.
+        let last_done = done.checked_sub(1).and_then(|last| erasures.get(last));
+        self.upkeep
+            .done_indexes
+            .lock()
+            .extend(last_done.map(|it| (shard.group.id().clone(), it.log_index)));
+        let waits_abroad = |it: &&ErasureProgress| {
+            it.slices.iter().any(|(_, erased)| erased.is_none())
+                && now < it.due_at.plus_ms(SLICE_ALERT_MS)
+        };
+        erasures.len() - done + erasures.iter().take(done).filter(waits_abroad).count()
+    }
+}

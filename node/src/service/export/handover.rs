@@ -1,0 +1,105 @@
+//! Copies the decision log of a node that leaves the domain.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use bailiwick_base::durable;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::NodeId;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::DecisionFileRequest;
+use bailiwick_proto::store::DecisionFiles;
+use prost::Message as _;
+
+use super::DecisionFinder;
+use crate::decision_log::folder::{find_place, list_files, list_logs};
+use crate::service::remote_domain::call_node;
+
+const PART_BYTES: usize = 512 << 10;
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+fn disk_failure(error: io::Error) -> Failure {
+    Failure::new(ErrorKind::Broken, format!("the decision log can't be copied: {error}"))
+}
+
+fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionFiles> {
+    let (mut answer, logs) = (DecisionFiles::default(), list_logs(dir)?);
+    if let Some((log, name)) = request.name.split_once('/') {
+        let path =
+            logs.get(log).and_then(|log| find_place(log, name)).ok_or(io::ErrorKind::NotFound)?;
+        answer.content = vec![0; PART_BYTES];
+        let read = File::open(path)?.read_at(&mut answer.content, request.offset)?;
+        answer.content.truncate(read);
+        return Ok(answer);
+    }
+    for (log, folder) in logs {
+        for (name, path) in list_files(&folder)? {
+            answer.lengths.insert(format!("{log}/{name}"), path.metadata()?.len());
+        }
+    }
+    Ok(answer)
+}
+
+fn append_part(path: &Path, part: &[u8]) -> io::Result<()> {
+    durable::create_private_dir(path.parent().unwrap_or(path))?;
+    let mut file = File::options().append(true).create(true).open(path)?;
+    file.write_all(part)?;
+    file.sync_data()?;
+    durable::sync_parent(path)
+}
+
+impl DecisionFinder {
+    pub(crate) async fn send_files(
+        &self,
+        from: &VerifiedPeer,
+        request: DecisionFileRequest,
+    ) -> Result<RpcReply, Failure> {
+        if !from.is_domestic() {
+            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
+        }
+        let dir = self.dir.clone();
+        self.users.context.decision_log.wait_for_queue().await;
+        let answer =
+            self.scans.run_scan(move || read_files(&dir, &request)).await?.map_err(disk_failure)?;
+        Ok(RpcReply::Pinned(Pinned::new(
+            self.users.context.domain().clone(),
+            answer.encode_to_vec().into(),
+        )))
+    }
+
+    /// Copies all logs of another node. A repeated call copies only what is new.
+    pub(crate) async fn adopt_logs(&self, node: &NodeId) -> Result<(), Failure> {
+        let fetch = async |name: &str, offset| {
+            let request = DecisionFileRequest { name: name.to_owned(), offset };
+            let answer =
+                call_node(&self.mesh, node, RpcMethod::DecisionFiles, &request, CALL_TIMEOUT).await;
+            let silent = || {
+                Failure::new(
+                    ErrorKind::Unavailable,
+                    format!("{} does not send its decision log", node.name),
+                )
+            };
+            answer.and_then(|bytes| DecisionFiles::decode(bytes).ok()).ok_or_else(silent)
+        };
+        // A log's `members` sorts after its records. So a log counts only once it is whole.
+        let lengths = fetch("", 0).await?.lengths;
+        for (name, length) in &lengths {
+            let Some(path) = find_place(&self.dir, name) else { continue };
+            let mut offset = fs::metadata(&path).map_or(0, |file| file.len());
+            while offset < *length {
+                let (part, path) = (fetch(name, offset).await?.content, path.clone());
+                offset = if part.is_empty() { *length } else { offset + part.len() as u64 };
+                self.scans
+                    .run_scan(move || append_part(&path, &part))
+                    .await?
+                    .map_err(disk_failure)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,197 @@
+//! The rewrite of a node's files. Deleted rows stay in the old snapshot, in sled and in the log until all three are new.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_base::clock::system_clock;
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::time::DAY_SECONDS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::CleanMark;
+use bailiwick_raft::store::data_dir::remove_tree;
+use bailiwick_raft::store::log_reserve::LogReserve;
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::{Instant, sleep};
+
+use super::{Upkeep, broken, find_clock_jump};
+use crate::cluster::RaftGroup;
+use crate::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
+use crate::users::read::read_last_scan;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait for a step that copies no snapshot.
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
+/// An operator has this long to look at damaged and lost state.
+const LEFTOVER_SECONDS_MAX: i64 = 3 * DAY_SECONDS;
+
+/// The pace of a rewrite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RewritePace {
+    /// Followers get time before the log is purged, and operators before leftovers go.
+    Daily,
+    /// An operator waits for it. The lists are rebuilt too.
+    Now,
+}
+
+fn snapshot_index(group: &RaftGroup) -> Option<u64> {
+    group.raft().metrics().borrow_watched().snapshot.map(|id| id.index)
+}
+
+/// Waits until the group has a snapshot of all that it has applied by now. Returns the index of that entry.
+pub(crate) async fn take_snapshot(group: &RaftGroup) -> Result<Option<u64>, Failure> {
+    let machine = group.state_machine();
+    let (wanted, declined) = (
+        group.reader().applied_state().last_applied.map(|id| id.index),
+        machine.declined_snapshots(),
+    );
+    while let before = snapshot_index(group)
+        && before < wanted
+    {
+        if machine.declined_snapshots() > declined {
+            return Err(broken(format!(
+                "the disk has no room for a snapshot of {}: make room, or enlarge it",
+                group.id()
+            )));
+        }
+        machine.permit_snapshot();
+        group.raft().trigger().snapshot().await.map_err(broken)?;
+        let waiting = group.raft().wait(Some(Duration::from_secs(1)));
+        let _ =
+            waiting.metrics(|now| now.snapshot.map(|id| id.index) != before, "a snapshot").await;
+    }
+    Ok(wanted)
+}
+
+async fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) -> Result<(), Failure> {
+    let began = Instant::now();
+    while !is_done() {
+        if began.elapsed() > STEP_TIMEOUT {
+            return Err(Failure::new(
+                ErrorKind::Stale,
+                format!("the rewrite still waits for {what}: see `bailiwick status`"),
+            ));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+impl Upkeep {
+    /// Rewrites all files of the node. Afterwards none holds what was deleted before the call.
+    ///
+    /// # Errors
+    /// A [`Failure`] that says what to do. The old files then stay.
+    pub async fn rewrite(self: &Arc<Self>, pace: RewritePace) -> Result<(), Failure> {
+        let (groups, began) = (&self.parts.groups, self.now());
+        self.run_blocking(|upkeep| upkeep.expire_decisions()).await?;
+        for group in groups.users_groups() {
+            group.read_barrier(BARRIER_TIMEOUT).await?;
+        }
+        let mut indexes = BTreeMap::new();
+        // The groups share the log. So that little is left to copy, those without users get a snapshot too.
+        for group in groups.iter() {
+            indexes
+                .extend(take_snapshot(group).await?.map(|index| (group.id().to_string(), index)));
+        }
+        if pace == RewritePace::Daily {
+            sleep(self.status().purge_pause()).await;
+        }
+        if let Some(backup) = &self.backup {
+            backup.copy_before_purge(self.find_log_expiry()).await?;
+        }
+        self.rewrite_log(&indexes).await?;
+        let buffer = &self.parts.event_buffer;
+        wait_until("buffered events", || {
+            buffer.oldest_received_at().is_none_or(|oldest| oldest > began)
+        })
+        .await?;
+        if pace == RewritePace::Now {
+            wait_until("the lists", || self.parts.learning.hurry_lists(&indexes)).await?;
+        }
+        let mark = CleanMark { began_ms: began.0, ended_ms: self.now().0, indexes };
+        self.run_blocking(move |upkeep| {
+            let is_clean = upkeep.remove_leftovers(pace)?;
+            let indexes = if is_clean { mark.indexes } else { BTreeMap::new() };
+            upkeep.status().store_clean_mark(CleanMark { indexes, ..mark }).map_err(broken)
+        })
+        .await?;
+        if pace == RewritePace::Now {
+            self.parts.machine.report("rewrite", None);
+            self.count_late_erasures().await;
+        }
+        Ok(())
+    }
+
+    async fn rewrite_log(&self, indexes: &BTreeMap<String, u64>) -> Result<(), Failure> {
+        for group in self.parts.groups.iter() {
+            let name = group.id().to_string();
+            let Some(&index) = indexes.get(&name) else { continue };
+            group.raft().trigger().purge_log(index).await.map_err(broken)?;
+            let is_purged = || {
+                self.log.last_purged(&name).is_ok_and(|last| last.map(|at| at.index) >= Some(index))
+            };
+            wait_until(&format!("a follower of {name}"), is_purged).await?;
+        }
+        let machine = &self.parts.machine;
+        // On a full disk the log would end the node.
+        let needed = self.log.count_live_bytes().min(machine.config.log_segment_bytes)
+            + LogReserve::default().bytes();
+        if machine.measure_disk().is_some_and(|disk| disk.free_bytes < needed) {
+            return Err(broken(format!(
+                "the rewrite of the log needs {} MiB: make room, or enlarge the disk",
+                needed >> 20
+            )));
+        }
+        self.log.begin_rewrite().map_err(broken)?;
+        wait_until("the log", || !self.log.is_rewriting()).await
+    }
+
+    /// Returns whether none is left.
+    fn remove_leftovers(&self, pace: RewritePace) -> Result<bool, Failure> {
+        let count_members = |group: &Arc<RaftGroup>| {
+            group.reader().applied_state().membership.membership().nodes().count()
+        };
+        // The damaged files of a domain's only node may be the last copy of its users.
+        let has_copies = self.parts.groups.users_groups().all(|group| count_members(group) > 1);
+        let is_due = |path: &PathBuf| {
+            let age = path.metadata().map_or(0, |file| system_clock().0 / 1000 - file.ctime());
+            pace == RewritePace::Now || age > LEFTOVER_SECONDS_MAX
+        };
+        let (due, kept): (Vec<_>, Vec<_>) = self.dir.list_leftovers().into_iter().partition(is_due);
+        if let Some(last_copy) =
+            due.iter().find(|path| !has_copies && !path.ends_with("state.former"))
+        {
+            return Err(broken(format!(
+                "{} may be the last copy of some data, and erasures wait for it: move it away",
+                last_copy.display()
+            )));
+        }
+        due.iter().try_for_each(|path| remove_tree(path)).map_err(broken)?;
+        Ok(kept.is_empty())
+    }
+
+    /// Returns the time by which decisions expire. `None` until a scan has vouched for the clock.
+    fn find_log_expiry(&self) -> Option<LogExpiry> {
+        let (context, now) = (&self.parts.context, self.now());
+        let is_scanned = |group: &Arc<RaftGroup>| {
+            read_last_scan(group.reader())
+                .is_ok_and(|last| last.is_some_and(|last| last.holds_until_ms <= now.0))
+                && find_clock_jump(group, now).is_none()
+        };
+        let log_days_max =
+            context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now);
+        let is_trusted = self.parts.groups.users_groups().all(is_scanned)
+            && context.require_policy_lease().is_ok();
+        is_trusted.then_some(LogExpiry { now, log_days_max })
+    }
+
+    fn expire_decisions(&self) -> Result<(), Failure> {
+        let dir = self.dir.path().join(DECISIONS_DIR);
+        self.find_log_expiry().map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(broken)
+    }
+}

@@ -1,0 +1,140 @@
+//! What a node knows of its own files and of the backup. Erasure reports, `status` and the metrics read it.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::CleanMark;
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::checked_file::{read_checked, write_checked};
+use parking_lot::Mutex;
+use prost::Message as _;
+
+use crate::config::NodeConfig;
+
+/// A rewrite waits this share of its period before it purges the log. Followers have the entries by then.
+const PAUSE_DIVISOR: u32 = 24;
+
+/// A group's backup, as this node last saw it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BackupState {
+    /// The time of the manifest. `None` without one.
+    pub(crate) written_at: Option<UnixMillis>,
+    /// The last log index in the backup.
+    pub(crate) last_index: u64,
+    /// The time and the log index of each snapshot, also of unfinished ones.
+    pub(crate) snapshots: Vec<(UnixMillis, u64)>,
+}
+
+/// The state of a node's expiry, rewrite and backup.
+#[derive(Debug)]
+pub struct UpkeepStatus {
+    pub(super) period: Duration,
+    /// `None` without a backup.
+    backup_days: Option<u16>,
+    clean_file: PathBuf,
+    clean: Mutex<CleanMark>,
+    pub(crate) backups: Mutex<BTreeMap<GroupId, BackupState>>,
+    /// By the last scan of each group that this node leads.
+    pub(crate) unreadable_users: Mutex<BTreeMap<GroupId, u64>>,
+    pub(crate) late_erasures: AtomicU64,
+    /// The log index up to which all erasures of a group were seen done.
+    pub(crate) done_indexes: Mutex<BTreeMap<GroupId, u64>>,
+}
+
+impl UpkeepStatus {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
+        Self {
+            period: config.storage.rewrite_period,
+            backup_days: config.storage.backup.as_ref().map(|backup| backup.kept_days),
+            clean_file: config.data_dir.join("clean"),
+            clean: Mutex::default(),
+            backups: Mutex::default(),
+            unreadable_users: Mutex::default(),
+            late_erasures: 0.into(),
+            done_indexes: Mutex::default(),
+        }
+    }
+
+    /// Reads the result of the last rewrite, once the node knows which member it is. Without it, nothing counts as clean.
+    pub(crate) fn load_clean_mark(&self) {
+        let bytes = read_checked(&self.clean_file).ok().flatten().unwrap_or_default();
+        *self.clean.lock() = CleanMark::decode(&bytes[..]).unwrap_or_default();
+    }
+
+    /// Stores the result of a rewrite. One that ends late takes nothing back.
+    pub(super) fn store_clean_mark(&self, mut mark: CleanMark) -> Result<(), StoreError> {
+        for (group, known) in &self.clean.lock().indexes {
+            let index = mark.indexes.entry(group.clone()).or_default();
+            *index = *known.max(index);
+        }
+        write_checked(&self.clean_file, &mark.encode_to_vec())?;
+        *self.clean.lock() = mark;
+        Ok(())
+    }
+
+    /// Returns the log index up to which no file of this node holds what the group has deleted.
+    pub(crate) fn clean_index(&self, group: &GroupId) -> u64 {
+        self.clean.lock().indexes.get(&group.to_string()).copied().unwrap_or_default()
+    }
+
+    /// Returns the time at which the last finished rewrite began.
+    pub(crate) fn last_rewrite(&self) -> Option<UnixMillis> {
+        Some(UnixMillis(self.clean.lock().began_ms)).filter(|at| at.0 > 0)
+    }
+
+    pub(crate) fn was_rewritten_since(&self, since: UnixMillis) -> bool {
+        self.clean.lock().ended_ms > since.0
+    }
+
+    pub(super) fn purge_pause(&self) -> Duration {
+        self.period / PAUSE_DIVISOR
+    }
+
+    /// Returns the time by which the next rewrite should end. One that is under way may have begun too early.
+    pub(crate) fn next_rewrite_end(&self, now: UnixMillis) -> UnixMillis {
+        let [period_ms, pause_ms] =
+            [self.period, self.purge_pause()].map(|time| time.as_millis() as i64);
+        let next =
+            self.last_rewrite().map(|last| last.plus_ms(period_ms)).filter(|next| *next > now);
+        next.unwrap_or(now.plus_ms(period_ms)).plus_ms(2 * pause_ms)
+    }
+
+    /// Returns the time for which files and backups keep what was deleted.
+    pub(super) fn afterlife_ms(&self) -> i64 {
+        2 * (self.period + self.purge_pause()).as_millis() as i64
+            + i64::from(self.backup_days.unwrap_or_default()) * DAY_MS
+    }
+
+    /// If a backup may hold what an erasure has deleted, returns the time by which it should be gone.
+    pub(crate) fn backed_up_until(
+        &self,
+        group: &GroupId,
+        (index, erased_at): (u64, UnixMillis),
+        now: UnixMillis,
+    ) -> Option<UnixMillis> {
+        let (days, backups) = (self.backup_days?, self.backups.lock());
+        // After `cluster recover`, an earlier snapshot can have a later index.
+        let is_later =
+            |(began, covered): &&(UnixMillis, u64)| *covered >= index && *began >= erased_at;
+        let snapshots = backups.get(group).map(|state| &state.snapshots);
+        if snapshots.is_some_and(|all| all.iter().all(|it| is_later(&it))) {
+            return None;
+        }
+        let first_later =
+            snapshots.into_iter().flatten().filter(is_later).map(|(began, _)| *began).min();
+        Some(first_later.unwrap_or(self.next_rewrite_end(now)).plus_ms(i64::from(days) * DAY_MS))
+    }
+
+    /// Returns the time up to which the backup has all of these groups.
+    pub(crate) fn last_backup<'a>(
+        &self,
+        groups: impl Iterator<Item = &'a GroupId>,
+    ) -> Option<UnixMillis> {
+        let backups = self.backups.lock();
+        groups.map(|group| backups.get(group)?.written_at).min().flatten()
+    }
+}

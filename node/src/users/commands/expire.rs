@@ -1,0 +1,167 @@
+//! Deletes what is past its time. The command brings all limits, since a group reads neither packs nor a clock.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::PersonalizationToggle;
+use bailiwick_proto::store::{BlocksRow, Expire, ProfileRow, SaltRow, ScanRow};
+use bailiwick_raft::mutant::{Mutant, is_planted};
+
+use super::anonymous_events::delete_expired_marks;
+use super::apply::parse_user_key;
+use super::user_writer::{UserWriter, delete_user};
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::users::rows::bucket::key_to_bound;
+use crate::users::rows::command_batch::CommandBatch;
+use crate::users::rows::consent::ConsentState;
+use crate::users::rows::counters::day_of;
+use crate::users::rows::head::RetentionLimits;
+use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::users::rows::schema::{FORMAT, UsersRowKind, is_row_expired};
+use crate::users::{AnswerMeaning, UserAnswer as _};
+
+/// After reading this many events, a command leaves the other users to the next one.
+const READ_EVENTS_MAX: usize = 4000;
+/// The most buckets of a user that one command reads.
+const READ_BUCKETS_MAX: usize = 64;
+
+/// The work of a command so far.
+#[derive(Default)]
+struct ExpiryProgress {
+    read_events: usize,
+    outcome: CommandOutcome,
+}
+
+pub(super) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &Expire,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    if !change.users.is_sorted_by(|one, next| one.row_key < next.row_key) {
+        return Err(CommandRefusal::malformed("the users are not in order").into());
+    }
+    let mut progress = ExpiryProgress::default();
+    for due in &change.users {
+        let user = parse_user_key(&due.row_key)?;
+        let limits = RetentionLimits {
+            events_before_ms: due.events_before_ms,
+            unused_before_ms: due.unused_before_ms,
+        };
+        if progress.read_events >= READ_EVENTS_MAX {
+            progress.outcome.is_unfinished = true;
+            break;
+        }
+        // A user who can't be read stops nobody else.
+        batch.try_part(|batch| expire_user(batch, &user, (limits, now), &mut progress))?;
+    }
+    for key in &change.rows {
+        if batch.get(key).is_some_and(|value| is_row_expired(key, &value, change)) {
+            batch.delete(key.clone());
+        }
+    }
+    if change.ends_scan {
+        let (today, salt) =
+            (day_of(now).unwrap_or_default(), UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]));
+        progress.outcome.is_unfinished |= delete_expired_marks(batch, today);
+        if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
+            batch.delete(salt);
+        }
+        batch.put_plain(
+            UsersRowKind::Scan.row_key(DEFAULT_TENANT, &[]),
+            &ScanRow { format: FORMAT, ended_ms: now.0, holds_until_ms: change.holds_until_ms },
+        )?;
+    }
+    Ok(progress.outcome)
+}
+
+fn expire_user(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    (limits, now): (RetentionLimits, UnixMillis),
+    progress: &mut ExpiryProgress,
+) -> Result<(), ApplyError> {
+    let Some(mut writer) = UserWriter::open(batch, user)? else { return Ok(()) };
+    let Some(head) = writer.head.as_ref().filter(|head| !head.has_event_rows) else {
+        progress.read_events += writer.convert(batch, now)?;
+        return writer.finish(batch).map(|()| progress.outcome.is_unfinished = true);
+    };
+    // The user may have come back since the scan.
+    let is_unused = head.is_unused(limits);
+    let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
+    let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
+    let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
+    if is_finished && is_unused && !has_lasting_wishes(batch, &writer) {
+        writer.update_counters(batch, &Default::default())?;
+        delete_user(batch, user);
+        return Ok(());
+    }
+    if is_finished && is_unused {
+        batch.delete(writer.row_key(UsersRowKind::Interests));
+        writer
+            .head
+            .iter_mut()
+            .for_each(|head| (head.profile, head.used_ms) = (ProfileRow::default(), None));
+    }
+    if let Some(head) = writer.head.as_mut().filter(|head| head.has_expired_items(limits)) {
+        head.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        head.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        head.profile.older.clear();
+    }
+    writer.finish(batch).map(|()| progress.outcome.is_unfinished |= !is_finished)
+}
+
+/// Deletes the older events from the next buckets. Returns whether no older one is left.
+fn expire_events(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+    before_ms: i64,
+    progress: &mut ExpiryProgress,
+) -> Result<bool, ApplyError> {
+    let is_due = |oldest_ms: Option<i64>| oldest_ms.is_some_and(|oldest_ms| oldest_ms < before_ms);
+    let Some(head) = writer.head.as_ref().filter(|head| is_due(head.oldest_ms)) else {
+        return Ok(true);
+    };
+    let mut oldest_ms = head.expired_oldest_ms;
+    let rows = writer.list_buckets(
+        batch,
+        head.expired_upto.map_or(0, |bound| bound + 1),
+        READ_BUCKETS_MAX,
+    );
+    for row in &rows {
+        // No reader gets the events of a damaged bucket, and it would otherwise stay for ever.
+        let Some(bucket) = skip_damaged(writer.open_bucket(batch, row))? else {
+            batch.delete(row.key.to_vec());
+            progress.outcome.damaged += 1;
+            continue;
+        };
+        progress.read_events += bucket.events.len();
+        let expired = bucket.events.extract_if(.., |event| event.at.0 < before_ms).count();
+        bucket.is_changed = expired > 0;
+        progress.outcome.accepted += expired as u32;
+        oldest_ms = bucket.events.iter().map(|event| event.at.0).chain(oldest_ms).min();
+    }
+    let upto = rows
+        .get(READ_BUCKETS_MAX - 1)
+        .map(|row| key_to_bound(&row.key))
+        .filter(|bound| *bound < u64::MAX);
+    let Some(head) = &mut writer.head else { return Ok(true) };
+    (head.expired_upto, head.expired_oldest_ms) = (upto, upto.and(oldest_ms));
+    if upto.is_none() {
+        head.oldest_ms = oldest_ms;
+    }
+    Ok(!is_due(head.oldest_ms))
+}
+
+/// Returns whether the user has a refusal, a switch, a block or a slice abroad. What can't be read counts as one.
+fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter) -> bool {
+    let is_lasting = |state: ConsentState| {
+        [state.consent.meaning(), state.sensitive.meaning()].contains(&AnswerMeaning::Refuses)
+            || state.toggle != PersonalizationToggle::Unset
+    };
+    let consent = writer.head.as_ref().and_then(|head| head.consent.as_ref());
+    let blocks = batch.stored_rows(&writer.row_key(UsersRowKind::Blocks));
+    let mut blocks = blocks
+        .iter()
+        .map(|row| batch.cipher.open_row::<BlocksRow>(&writer.key, &row.key, &row.value));
+    consent.is_some_and(|row| ConsentState::from_row(row).map_or(true, is_lasting))
+        || blocks.any(|row| row.map_or(true, |row| !row.blocks.is_empty()))
+        || batch.contains_key(&writer.row_key(UsersRowKind::Slices))
+}

@@ -1,0 +1,124 @@
+//! Reads what erasures have left: their progress, their tombstones and their marks.
+
+use std::ops::Bound;
+
+use bailiwick_core::ids::{DomainId, IdError, UnixMillis};
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{self, ErasedLearning, ErasureRow};
+use bailiwick_raft::store::reader::StateReader;
+
+use super::{UserReadError, read_tombstone, scan_all};
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::users::rows::counters::day_of;
+use crate::users::rows::row_cipher::decode_row;
+use crate::users::rows::schema::{UsersRowKind, erasure_row_key, mark_key};
+
+/// The progress of an erasure. It names no user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ErasureProgress {
+    /// The time of the request.
+    pub asked_at: UnixMillis,
+    /// The time at which the erasure was applied, by the leader's clock.
+    pub erased_at: UnixMillis,
+    /// The index of the erasure in the group's log.
+    pub log_index: u64,
+    /// The deadline that the user's pack sets.
+    pub due_at: UnixMillis,
+    /// The other domains that held a slice, with the time at which each erased it.
+    pub slices: Vec<(DomainId, Option<UnixMillis>)>,
+    /// Those of these domains that are asked as possible former homes.
+    pub former_homes: Vec<DomainId>,
+    /// The hash of the receipt's id and the user's key. It proves whose receipt this is.
+    pub holder_hash: Vec<u8>,
+}
+
+/// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_erasure(
+    reader: &StateReader,
+    receipt: &[u8; 32],
+) -> Result<Option<ErasureProgress>, UserReadError> {
+    let Some(row) = reader.get(&erasure_row_key(receipt))? else { return Ok(None) };
+    row_to_progress(decode_row(&row)?).map(Some)
+}
+
+/// Reads all erasures of a group. One that can't be read is left out.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn list_erasures(reader: &StateReader) -> Result<Vec<ErasureProgress>, UserReadError> {
+    let rows = scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))?;
+    Ok(rows.iter().filter_map(|(_, row)| row_to_progress(decode_row(row).ok()?).ok()).collect())
+}
+
+fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
+    let days = Some(row.deadline_days)
+        .filter(|days| *days > 0)
+        .unwrap_or(LimitKind::ErasureDays.built_in());
+    let slice = |slice: store::SliceErasure| {
+        let erased = Some(UnixMillis(slice.erased_ms)).filter(|at| at.0 > 0);
+        Ok::<_, IdError>((DomainId::new(slice.domain)?, erased))
+    };
+    let former_homes = row.slices.iter().filter(|slice| slice.is_former_home);
+    Ok(ErasureProgress {
+        former_homes: former_homes.map(|slice| slice.domain.parse()).collect::<Result<_, _>>()?,
+        asked_at: UnixMillis(row.asked_ms),
+        erased_at: UnixMillis(row.erased_ms),
+        log_index: row.log_index,
+        due_at: UnixMillis(row.asked_ms).plus_ms(i64::from(days) * DAY_MS),
+        slices: row.slices.into_iter().map(slice).collect::<Result<_, _>>()?,
+        holder_hash: row.holder,
+    })
+}
+
+/// The number of users erased since a given time whose data may be in training sums.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ErasureCounts {
+    /// Users whose data training was allowed to use when they asked for erasure.
+    pub trained_on: u32,
+    /// Users with interactions whose data training was not allowed to use when they asked.
+    pub maybe_trained_on: u32,
+}
+
+/// Counts the users erased since a given time.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn count_erased_since(
+    reader: &StateReader,
+    since: UnixMillis,
+) -> Result<ErasureCounts, UserReadError> {
+    let mut found = ErasureCounts::default();
+    for (_, value) in scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))? {
+        let Ok(row) = decode_row::<ErasureRow>(&value) else { continue };
+        let count = match row.learning() {
+            _ if row.erased_ms <= since.0 => continue,
+            ErasedLearning::No => continue,
+            ErasedLearning::Perhaps => &mut found.maybe_trained_on,
+            ErasedLearning::Yes => &mut found.trained_on,
+        };
+        *count = count.saturating_add(1);
+    }
+    Ok(found)
+}
+
+/// Returns whether the marks that an erasure at the time `erased` left are gone. They stand under the day after it.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn are_marks_expired(reader: &StateReader, erased: UnixMillis) -> Result<bool, UserReadError> {
+    let [from, to] =
+        [0, day_of(erased).unwrap_or_default().saturating_add(2)].map(|day| mark_key(day, &[]));
+    Ok(reader.scan_range((Bound::Included(&from), Bound::Excluded(&to)), 1)?.is_empty())
+}
+
+/// Returns the index of the last log entry after the user's erasure that may carry the erased key, or 0.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_refused_index(reader: &StateReader, user: &UserKey) -> Result<u64, UserReadError> {
+    Ok(read_tombstone(reader, user)?.map_or(0, |row| row.refused_index))
+}

@@ -1,0 +1,178 @@
+//! The head of a user: consent, facts and profile in one sealed value, beside the wrapped key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_proto::store::{
+    ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow,
+};
+
+use super::event::EventKind;
+use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
+use super::schema::FORMAT;
+
+const KIND_BITS: u64 = 0x0f;
+const IS_BOUGHT_AGAIN: u64 = 0x10;
+const HAS_BOUGHT_MS: u64 = 0x20;
+const OTHER_KINDS_SHIFT: u32 = 6;
+
+/// The times before which a user's data expire, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetentionLimits {
+    /// Older events expire.
+    pub events_before_ms: i64,
+    /// Older entries of the profile expire. If the user did nothing since, the whole profile does.
+    pub unused_before_ms: i64,
+}
+
+/// An opened head. [`HeadRow`] describes its fields.
+#[derive(Clone, PartialEq, Default)]
+pub(in crate::users) struct UserHead {
+    pub(in crate::users) consent: Option<ConsentRow>,
+    pub(in crate::users) facts: Option<DecisionFacts>,
+    pub(in crate::users) profile: ProfileRow,
+    /// The items whose counters hold the user, each with the day of the count. They are among those of the profile.
+    pub(in crate::users) counted_days: BTreeMap<String, u32>,
+    pub(in crate::users) used_ms: Option<i64>,
+    pub(in crate::users) oldest_ms: Option<i64>,
+    pub(in crate::users) expired_upto: Option<u64>,
+    pub(in crate::users) expired_oldest_ms: Option<i64>,
+    pub(in crate::users) has_event_rows: bool,
+    pub(in crate::users) converted_upto: Option<Vec<u8>>,
+    pub(in crate::users) older_ms: Option<i64>,
+}
+
+impl UserHead {
+    pub(in crate::users) fn entries(&self) -> impl Iterator<Item = &Interaction> {
+        self.profile.explicit.iter().chain(&self.profile.behaviour)
+    }
+
+    pub(in crate::users) fn is_unused(&self, limits: RetentionLimits) -> bool {
+        self.used_ms.is_some_and(|used_ms| used_ms < limits.unused_before_ms)
+    }
+
+    /// Returns whether an expiry has something to delete or to convert.
+    pub(in crate::users) fn is_due(&self, limits: RetentionLimits) -> bool {
+        self.has_event_rows
+            || self.is_unused(limits)
+            || self.oldest_ms.is_some_and(|oldest_ms| oldest_ms < limits.events_before_ms)
+            || self.has_expired_items(limits)
+    }
+
+    pub(in crate::users) fn has_expired_items(&self, limits: RetentionLimits) -> bool {
+        let mut times = self.entries().map(|entry| entry.at_ms).chain(self.older_ms);
+        times.any(|at_ms| at_ms < limits.unused_before_ms)
+    }
+
+    /// Keeps `older_ms` true. An item that is only listed by its id was an entry of `before`, or has an event.
+    pub(in crate::users) fn date_older_items(&mut self, before: Option<&Self>) {
+        let entries = before.into_iter().flat_map(Self::entries).map(|entry| entry.at_ms);
+        let oldest_ms = entries.chain(self.oldest_ms).chain(self.older_ms).min();
+        self.older_ms = oldest_ms.filter(|_| !self.profile.older.is_empty());
+    }
+
+    /// Ends the counts of items that have left the profile.
+    pub(in crate::users) fn drop_unlisted_counts(&mut self) {
+        let entries = self.profile.explicit.iter().chain(&self.profile.behaviour);
+        let listed = BTreeSet::from_iter(entries.map(|entry| &entry.item));
+        self.counted_days.retain(|item, _| listed.contains(item));
+    }
+
+    pub(in crate::users) fn to_row(&self) -> HeadRow {
+        HeadRow {
+            format: FORMAT,
+            consent: self.consent.clone(),
+            facts: self.facts.clone(),
+            profile: Some(self.pack_profile()),
+            used_ms: self.used_ms,
+            oldest_ms: self.oldest_ms,
+            expired_upto: self.expired_upto,
+            expired_oldest_ms: self.expired_oldest_ms,
+            has_event_rows: self.has_event_rows,
+            converted_upto: self.converted_upto.clone(),
+            older_ms: self.older_ms,
+        }
+    }
+
+    fn pack_profile(&self) -> PackedProfile {
+        let entries = || self.entries().chain(&self.profile.follows);
+        let mut packed = PackedProfile {
+            explicit: self.profile.explicit.len() as u32,
+            behaviour: self.profile.behaviour.len() as u32,
+            times: times_to_steps(entries().map(|entry| entry.at_ms)),
+            weights: entries().map(|entry| entry.weight).collect(),
+            bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
+            ..PackedProfile::default()
+        };
+        for entry in entries() {
+            let kind = entry.kind.parse().map_or(0, |kind: EventKind| kind as u64 + 1);
+            let again = if entry.is_bought_again { IS_BOUGHT_AGAIN } else { 0 };
+            let bought = entry.bought_ms.map_or(0, |_| HAS_BOUGHT_MS);
+            packed
+                .kinds
+                .push(kind | again | bought | u64::from(entry.other_kinds) << OTHER_KINDS_SHIFT);
+            packed.counted_days.push(self.counted_days.get(&entry.item).map_or(0, |day| day + 1));
+        }
+        let items = entries().map(|entry| &entry.item).chain(&self.profile.older);
+        items.for_each(|item| push_text(&mut packed.items, item));
+        packed
+    }
+
+    /// Returns the head of a row, or `None` if it is malformed. Only a writer needs the counted days.
+    pub(in crate::users) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
+        let (packed, mut counted_days) = (row.profile.unwrap_or_default(), BTreeMap::new());
+        let (items, mut bought) = (&mut &packed.items[..], packed.bought_ms.iter().copied());
+        let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
+        let entries =
+            columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {
+                let item = take_text(items)?;
+                counted_days.extend(
+                    day.checked_sub(1).filter(|_| has_counts).map(|day| (item.clone(), day)),
+                );
+                let kind = (kinds & KIND_BITS)
+                    .checked_sub(1)
+                    .and_then(|number| EventKind::ALL.get(number as usize));
+                Some(Interaction {
+                    item,
+                    weight: *weight,
+                    at_ms,
+                    kind: kind.map_or("", |kind| kind.as_str()).to_owned(),
+                    other_kinds: (kinds >> OTHER_KINDS_SHIFT) as u32,
+                    bought_ms: (kinds & HAS_BOUGHT_MS != 0).then(|| bought.next()).flatten(),
+                    is_bought_again: kinds & IS_BOUGHT_AGAIN != 0,
+                })
+            });
+        let mut entries = entries.collect::<Option<Vec<_>>>()?.into_iter();
+        let profile = ProfileRow {
+            format: FORMAT,
+            explicit: entries.by_ref().take(packed.explicit as usize).collect(),
+            behaviour: entries.by_ref().take(packed.behaviour as usize).collect(),
+            follows: entries.collect(),
+            older: std::iter::from_fn(|| take_text(items)).collect(),
+        };
+        let HeadRow {
+            consent,
+            facts,
+            used_ms,
+            oldest_ms,
+            expired_upto,
+            expired_oldest_ms,
+            has_event_rows,
+            converted_upto,
+            older_ms,
+            ..
+        } = row;
+        Some(Self {
+            consent,
+            facts,
+            profile,
+            counted_days,
+            used_ms,
+            oldest_ms,
+            expired_upto,
+            expired_oldest_ms,
+            has_event_rows,
+            converted_upto,
+            older_ms,
+        })
+    }
+}

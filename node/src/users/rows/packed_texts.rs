@@ -1,0 +1,94 @@
+//! A column of texts. Ids are mostly digits of some base, so they are stored as the bytes that they stand for.
+//!
+//! Each text is a varint of its length times 4 plus its form, and then its bytes. Nothing is compressed, since replicas
+//! must stay byte-equal across the versions of a library.
+
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use prost::encoding::{decode_varint, encode_varint};
+
+const PLAIN: u64 = 0;
+const HEX: u64 = 1;
+const UUID: u64 = 2;
+const BASE64: u64 = 3;
+/// Shorter texts gain too little.
+const PACKED_BYTES_MIN: usize = 8;
+
+fn bytes_to_text(form: u64, bytes: &[u8]) -> Option<String> {
+    match form {
+        HEX => Some(HEXLOWER.encode(bytes)),
+        UUID if bytes.len() == 16 => {
+            let mut text = HEXLOWER.encode(bytes);
+            [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
+            Some(text)
+        }
+        BASE64 => Some(BASE64URL_NOPAD.encode(bytes)),
+        PLAIN => String::from_utf8(bytes.to_vec()).ok(),
+        _ => None,
+    }
+}
+
+fn pack(text: &str, form: u64) -> Option<(u64, Vec<u8>)> {
+    let bytes = match form {
+        HEX => HEXLOWER.decode(text.as_bytes()),
+        UUID if text.len() == 36 => HEXLOWER.decode(text.replace('-', "").as_bytes()),
+        BASE64 => BASE64URL_NOPAD.decode(text.as_bytes()),
+        _ => return None,
+    };
+    let bytes = bytes.ok()?;
+    (bytes_to_text(form, &bytes)? == text).then_some((form, bytes))
+}
+
+/// Appends a text to a column.
+pub(super) fn push_text(column: &mut Vec<u8>, text: &str) {
+    let mut forms = [HEX, UUID, BASE64].into_iter().filter(|_| text.len() >= PACKED_BYTES_MIN);
+    let packed = forms.find_map(|form| pack(text, form));
+    let (form, bytes) =
+        packed.as_ref().map_or((PLAIN, text.as_bytes()), |(form, bytes)| (*form, bytes));
+    encode_varint((bytes.len() as u64) << 2 | form, column);
+    column.extend_from_slice(bytes);
+}
+
+/// Takes the first text from a column. Returns `None` at its end, or if it is malformed.
+pub(super) fn take_text(column: &mut &[u8]) -> Option<String> {
+    let tag = decode_varint(column).ok()?;
+    bytes_to_text(tag & 3, column.split_off(..usize::try_from(tag >> 2).ok()?)?)
+}
+
+/// Returns each time as the difference to the one before.
+pub(super) fn times_to_steps(times: impl Iterator<Item = i64>) -> Vec<i64> {
+    times.scan(0, |before, time| Some(time.wrapping_sub(std::mem::replace(before, time)))).collect()
+}
+
+/// The inverse of [`times_to_steps`].
+pub(super) fn steps_to_times(steps: &[i64]) -> impl Iterator<Item = i64> {
+    steps.iter().scan(0_i64, |time, step| {
+        *time = time.wrapping_add(*step);
+        Some(*time)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_uuid_and_a_log_id_take_seventeen_bytes() {
+        for text in ["0b9e2c4e-71c5-4f0e-9d57-3a2f6c1d8e90", "IeLtYk1CaFJZFmJKuFi1xg"] {
+            let mut column = Vec::new();
+            push_text(&mut column, text);
+            assert_eq!(column.len(), 17, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_comes_back(texts in prop::collection::vec(".{0,12}|[0-9a-fA]{8,12}|[a-f-]{36}|[a-zA-Z_-]{8,23}", 0..8)) {
+            let mut column = Vec::new();
+            texts.iter().for_each(|text| push_text(&mut column, text));
+            let mut rest = &column[..];
+            prop_assert_eq!(Vec::from_iter(std::iter::from_fn(|| take_text(&mut rest))), texts);
+        }
+    }
+}

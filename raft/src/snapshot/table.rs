@@ -1,0 +1,156 @@
+//! Reads single rows from a snapshot file. A side file has the first key and the checksum of each block of rows.
+//!
+//! A start reads only the side file. A block that fails its checksum removes the side file, so the next start checks the
+//! whole snapshot.
+
+use std::ops::{Bound, RangeBounds};
+use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
+
+use bytes::{Buf as _, Bytes};
+use prost::Message;
+
+use super::{SnapshotFile, TRAILER_BYTES, damaged_error, encode_length};
+use crate::store::checked_file::{read_checked, write_checked};
+use crate::store::error::StoreError;
+use crate::store::rows::KeyValue;
+use crate::store::state::AppliedState;
+use crate::store::view::KeyRange;
+
+/// A block ends with the row that brings it to this size.
+const BLOCK_BYTES: u64 = 8 << 10;
+/// The two lengths before a row.
+const ROW_HEADER_BYTES: u64 = 8;
+/// The zero after the last row.
+const END_MARK_BYTES: u64 = 4;
+
+#[derive(Clone, PartialEq, Message)]
+struct BlockIndex {
+    #[prost(bytes = "vec", tag = "1")]
+    snapshot_sha256: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    state: Vec<u8>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    first_keys: Vec<Bytes>,
+    #[prost(fixed32, repeated, tag = "4")]
+    checksums: Vec<u32>,
+    /// The end of each block, counted from the first row.
+    #[prost(uint64, repeated, tag = "5")]
+    ends: Vec<u64>,
+}
+
+/// A snapshot whose rows can be read by key.
+pub(crate) struct SnapshotTable {
+    pub(crate) file: SnapshotFile,
+    pub(crate) state: AppliedState,
+    index: BlockIndex,
+}
+
+impl std::fmt::Debug for SnapshotTable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "SnapshotTable({})", self.file.path.display())
+    }
+}
+
+impl SnapshotTable {
+    /// Reads all rows, and checks that they are those that the header announces.
+    pub(crate) fn build(file: SnapshotFile) -> Result<Self, StoreError> {
+        let (_, state, rows) = file.read_contents()?;
+        let (snapshot_sha256, mut found) = (file.sha256.into(), AppliedState::default());
+        let mut index = BlockIndex { snapshot_sha256, state: state.encode(), ..Default::default() };
+        let (mut rows, mut end) = (rows.peekable(), 0);
+        while let Some(first) = rows.peek().cloned().transpose()? {
+            let (mut checksum, full_at) = (crc32fast::Hasher::new(), end + BLOCK_BYTES);
+            while let Some(KeyValue { key, value }) = rows.next_if(|_| end < full_at).transpose()? {
+                found.replace_row(&key, None, Some(&value));
+                [&encode_length(&key)[..], &encode_length(&value), &key, &value]
+                    .into_iter()
+                    .for_each(|part| checksum.update(part));
+                end += ROW_HEADER_BYTES + (key.len() + value.len()) as u64;
+            }
+            index.first_keys.push(first.key);
+            index.checksums.push(checksum.finalize());
+            index.ends.push(end);
+        }
+        state.check_rows(&found)?;
+        Ok(Self { file, state, index })
+    }
+
+    /// Opens a snapshot by its side file. Without a fitting one, checks the whole snapshot and writes one.
+    pub(super) fn open(file: SnapshotFile) -> Result<Self, StoreError> {
+        let stored = read_checked(&side_path(&file)).ok().flatten();
+        let index = stored.and_then(|bytes| BlockIndex::decode(Bytes::from(bytes)).ok());
+        let state = file.read_contents().ok().map(|(_, state, _)| state);
+        if let Some((index, state)) = index.zip(state)
+            && index.snapshot_sha256 == file.sha256
+            && index.state == state.encode()
+        {
+            return Ok(Self { file, state, index });
+        }
+        file.verify()?;
+        Self::build(file).inspect(Self::write_side_file)
+    }
+
+    /// A failure costs only the time of the next start.
+    pub(super) fn write_side_file(&self) {
+        if let Err(error) = write_checked(&side_path(&self.file), &self.index.encode_to_vec()) {
+            tracing::warn!(%error, "the next start reads a whole snapshot");
+        }
+    }
+
+    /// Returns the block that would hold `key`.
+    fn find_block(&self, key: &[u8]) -> Option<usize> {
+        self.index.first_keys.partition_point(|first| **first <= *key).checked_sub(1)
+    }
+
+    fn read_block(&self, number: usize) -> Result<impl Iterator<Item = KeyValue>, StoreError> {
+        let end_of = |number: Option<usize>| self.index.ends.get(number?).copied();
+        let [start, end, all] =
+            [number.checked_sub(1), Some(number), self.index.ends.len().checked_sub(1)]
+                .map(|number| end_of(number).unwrap_or_default());
+        let first_row = self.file.length.saturating_sub(all + END_MARK_BYTES + TRAILER_BYTES);
+        let mut block = vec![0; (end - start) as usize];
+        let read = self.file.file.read_exact_at(&mut block, first_row + start);
+        read.map_err(StoreError::io("read", &self.file.path))?;
+        if Some(&crc32fast::hash(&block)) != self.index.checksums.get(number) {
+            let _ = std::fs::remove_file(side_path(&self.file));
+            return Err(damaged_error(&self.file.path, "the checksum of a block does not match"));
+        }
+        let mut rest = Bytes::from(block);
+        Ok(std::iter::from_fn(move || {
+            let (key, value) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
+            let mut take = |length: u32| rest.split_to(rest.len().min(length as usize));
+            Some(KeyValue { key: take(key), value: take(value) })
+        }))
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let Some(number) = self.find_block(key) else { return Ok(None) };
+        Ok(self.read_block(number)?.find(|row| *row.key == *key).map(|row| row.value))
+    }
+
+    pub(crate) fn range<'a>(
+        &'a self,
+        range @ (from, to): KeyRange<'a>,
+    ) -> impl Iterator<Item = Result<KeyValue, StoreError>> {
+        let block_of = |bound, otherwise| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => self.find_block(key),
+            Bound::Unbounded => otherwise,
+        };
+        let end = block_of(to, self.index.ends.len().checked_sub(1)).map_or(0, |last| last + 1);
+        (block_of(from, None).unwrap_or(0)..end).flat_map(move |number| {
+            let (rows, failure) = match self.read_block(number) {
+                Ok(rows) => (Some(rows), None),
+                Err(error) => (None, Some(Err(error))),
+            };
+            let is_wanted =
+                move |row: &KeyValue| RangeBounds::<[u8]>::contains(&range, &row.key[..]);
+            rows.into_iter().flatten().filter(is_wanted).map(Ok).chain(failure)
+        })
+    }
+}
+
+/// Returns the path of a snapshot's side file.
+pub(super) fn side_path(file: &SnapshotFile) -> PathBuf {
+    file.path.with_extension("index")
+}
