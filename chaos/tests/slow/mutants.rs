@@ -49,4 +49,7 @@ mutants! {
     a_removed_node_that_votes: "keep-removed",
     an_epoch_that_one_node_alone_has: "epoch-early",
     a_revoked_certificate_that_counts: "trust-revoked",
+    a_rewrite_that_loses_entries: "rewrite-loses-entries",
+    a_conversion_that_loses_an_event: "convert-loses-events",
+    an_expiry_that_takes_fresh_events: "expire-early",
 }
