@@ -1,0 +1,29 @@
+"""The build hook. It generates the models and routes from `../openapi.json`."""
+
+import os
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+
+class GeneratorHook(BuildHookInterface):  # type: ignore[type-arg]
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        root = Path(self.root)
+        if (root / "PKG-INFO").exists():
+            return  # An sdist has the generated code already.
+        command = [sys.executable, "-m", "openapi_python_client", "generate", "--fail-on-warning"]
+        command += ["--meta=none", "--output-path=generated", f"--path={root.parent}/openapi.json"]
+        # The generator looks for ruff on the PATH. In this folder, ruff would skip its output.
+        path = os.pathsep.join([*os.get_exec_path(), sysconfig.get_path("scripts")])
+        with tempfile.TemporaryDirectory() as scratch:
+            env = os.environ | {"PATH": path, "RUFF_NO_CACHE": "true"}
+            subprocess.run(command, cwd=scratch, env=env, check=True)
+            target = root / "src/bailiwick/generated"
+            shutil.rmtree(target, ignore_errors=True)
+            shutil.copytree(Path(scratch, "generated"), target)

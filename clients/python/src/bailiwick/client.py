@@ -1,0 +1,122 @@
+"""The entry point, with the calls that are about no single user."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Self
+from urllib.parse import quote
+
+import httpx
+
+from .batches import count_asked_items, split_into_batches
+from .edges import EdgePool
+from .generated.api.backends import get_report, recommend_batch
+from .generated.api.items import put_items
+from .generated.types import UNSET
+from .models import (
+    BatchRequestEntry,
+    Item,
+    LineError,
+    PutItemsResponse,
+    RecommendBatchRequest,
+    RecommendResponse,
+    Report,
+)
+from .transport import KEY_PREFIX, EdgeTransport, parse_secret, unwrap
+from .user import Token, User
+
+
+class Client:
+    """The connections to one cluster. Make one for each key, and share it between threads.
+
+    `timeout_s` is the time for one try at one edge. Uploads, batches and other slow calls get 60 s.
+    `api` is the `client` for any route in `bailiwick.generated.api`.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        key: str | None = None,
+        *,
+        timeout_s: float = 2,
+        retries: int = 2,
+        transport: httpx.BaseTransport | None = None,
+    ) -> None:
+        if timeout_s <= 0 or retries < 0:
+            raise ValueError("timeout_s must be above 0, and retries at least 0")
+        secret = "" if key is None else parse_secret(key, "key")
+        if secret and not secret.startswith(KEY_PREFIX):
+            raise ValueError(f"key must begin with {KEY_PREFIX}; give a token to for_token")
+        http = httpx.Client(timeout=timeout_s, transport=transport)
+        pool = EdgePool([urls] if isinstance(urls, str) else urls, http)
+        self._transport = EdgeTransport(pool, timeout_s, retries, secret)
+        self.api = self._transport.to_generated_client()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._transport.pool.http.close()
+
+    def for_user(
+        self,
+        user: str | None,
+        *,
+        home: str | None = None,
+        age_band: str | None = None,
+        age_assurance: str | None = None,
+        jurisdiction: str | None = None,
+        address: str | None = None,
+        gpc: bool = False,
+    ) -> User:
+        """Returns the user that the key speaks for, without a request. `None` is anonymous.
+
+        A user needs a `home`. `jurisdiction`, or else the IP `address`, says where the user is now.
+        `gpc` passes the browser's `Sec-GPC: 1` on.
+        """
+        facts = {
+            "X-User": user,
+            "X-User-Home": home,
+            "X-User-Age-Band": age_band,
+            "X-User-Age-Assurance": age_assurance,
+            "X-Client-Jurisdiction": jurisdiction,
+            "X-Client-Address": address,
+            "Sec-GPC": "1" if gpc else None,
+        }
+        headers = {name: quote(text, safe="+:") for name, text in facts.items() if text is not None}
+        return User(replace(self._transport, headers=headers))
+
+    def for_token(self, token: Token | str) -> User:
+        """Returns the user that a token names. Its calls don't use the key."""
+        text, home = (token, None) if isinstance(token, str) else (token.token, token.home_edge)
+        return User(replace(self._transport, secret=parse_secret(text, "token"), home_edge=home))
+
+    def put_items(self, items: Iterable[Item]) -> PutItemsResponse:
+        """Adds or replaces any number of items. `errors` names the bad ones, counted from 1."""
+        total, offset = PutItemsResponse(upserted=0, errors=[], warnings=[]), 0
+        for batch in split_into_batches(items):
+            answer = unwrap(put_items.sync(client=self.api, body=batch))
+            total.upserted += answer.upserted
+            total.revision = answer.revision or total.revision
+            total.errors += _shift_lines(answer.errors, offset)
+            total.warnings += _shift_lines(answer.warnings, offset)
+            offset += len(batch)
+        return total
+
+    def recommend_many(
+        self, entries: Iterable[BatchRequestEntry]
+    ) -> Iterator[tuple[BatchRequestEntry, RecommendResponse]]:
+        """Yields each entry with its list, a batch at a time. A failed one has `error`."""
+        for batch in split_into_batches(entries, count_asked_items):
+            body = RecommendBatchRequest(requests=batch)
+            answers = unwrap(recommend_batch.sync(client=self.api, body=body)).answers
+            yield from zip(batch, answers, strict=True)
+
+    def get_report(self, *, days: int = 30, row: str | None = None) -> Report:
+        return unwrap(get_report.sync(client=self.api, days=days, row=row or UNSET))
+
+
+def _shift_lines(faults: list[LineError], offset: int) -> list[LineError]:
+    return [LineError(line=fault.line + offset, error=fault.error) for fault in faults]

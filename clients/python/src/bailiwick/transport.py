@@ -1,0 +1,120 @@
+"""Failover, retries and the way home. They lie below the generated code, so all routes get them."""
+
+import random
+import re
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import TypeVar, cast
+
+import httpx
+
+from .edges import EdgePool
+from .errors import (
+    BailiwickError,
+    OverloadedError,
+    UnavailableError,
+    UncertainError,
+    response_to_error,
+)
+from .generated import AuthenticatedClient
+from .generated.models import ErrorBody
+
+T = TypeVar("T")
+
+KEY_PREFIX = "bwk_"
+HOME_PATHS = ("/v1/events", "/v1/me", "/v1/erasures")
+QUICK_PATHS = ("/v1/recommendations", "/v1/events", "/v1/tokens", "/v1/me/consent")
+SLOW_TIMEOUT_S = 60
+BACKOFF_S = 0.2
+
+
+def parse_secret(text: str, name: str) -> str:
+    # httpx would quote an illegal header in its error.
+    if not re.fullmatch(r"[!-~]+", text.strip()):
+        raise ValueError(f"{name} must be one word of ASCII")
+    return text.strip()
+
+
+def unwrap(answer: T | ErrorBody | None) -> T:
+    """Narrows the type of a generated route's answer. The transport has raised any failure."""
+    return cast(T, answer)
+
+
+@dataclass
+class EdgeTransport(httpx.BaseTransport):
+    """The way of one caller to the cluster."""
+
+    pool: EdgePool
+    timeout_s: float
+    retries: int
+    secret: str = field(repr=False)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    home_edge: str | None = None
+
+    def to_generated_client(self) -> AuthenticatedClient:
+        # The generated client shows its token in `repr`, so it gets none.
+        http = httpx.Client(base_url="http://bailiwick.invalid", transport=self)
+        return AuthenticatedClient(base_url="", token="").set_httpx_client(http)
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        is_quick = request.url.path in QUICK_PATHS
+        timeout_s = self.timeout_s if is_quick else max(self.timeout_s, SLOW_TIMEOUT_S)
+        # The router gives up a second earlier, so that its own answer arrives.
+        request.extensions["timeout"] = httpx.Timeout(
+            timeout_s + 1, connect=self.timeout_s
+        ).as_dict()
+        request.headers.setdefault("X-Request-Timeout-Ms", str(round(timeout_s * 1000)))
+        request.headers.update(self.headers)
+        if self.secret:
+            request.headers["Authorization"] = f"Bearer {self.secret}"
+
+        failures: list[BailiwickError] = []
+        for attempt in range(self.retries + 1):
+            if response := self._ask_edges(request, failures):
+                return response
+            if attempt == self.retries or failures[-1].retry_after_s > timeout_s:
+                break
+            time.sleep(failures[-1].retry_after_s + BACKOFF_S * 2**attempt * random.uniform(0.5, 1))
+        # One unknown outcome makes that of the whole call unknown.
+        raise next((error for error in failures if isinstance(error, UncertainError)), failures[-1])
+
+    def _ask_edges(
+        self, request: httpx.Request, failures: list[BailiwickError]
+    ) -> httpx.Response | None:
+        """Asks each edge once. Adds at least one failure, unless it returns an answer."""
+        known = len(failures)
+        try:
+            for url in self._choose_edges(request.url.path):
+                try:
+                    return self._ask_edge(url, request)
+                except (OverloadedError, UnavailableError, UncertainError) as error:
+                    self.pool.penalize(url)
+                    failures.append(error)
+        except (OverloadedError, UnavailableError) as error:
+            failures.append(error)
+        if len(failures) == known:
+            failures.append(UnavailableError("no router of the key's domain was found"))
+        return None
+
+    def _choose_edges(self, path: str) -> Iterable[str]:
+        if self.secret.startswith(KEY_PREFIX):
+            return self.pool.list_for_key(self.secret)
+        home = (self.home_edge or "").rstrip("/")
+        if path.startswith(HOME_PATHS) and home and self.pool.is_known(home):
+            return [home]
+        return self.pool.list_nearest()
+
+    def _ask_edge(self, url: str, request: httpx.Request) -> httpx.Response:
+        response = self.pool.send(url, request)
+        is_redirect = response.status_code == httpx.codes.TEMPORARY_REDIRECT
+        if is_redirect and not self.secret.startswith(KEY_PREFIX):
+            path = request.url.raw_path.decode()
+            home = response.headers.get("Location", "").removesuffix(path)
+            if not self.pool.is_known(home):
+                raise BailiwickError(f"{url} redirects to {home}, which is no edge of the cluster")
+            self.home_edge = home
+            response = self.pool.send(home, request)
+        if not response.is_success:
+            raise response_to_error(response)
+        return response

@@ -1,0 +1,142 @@
+"""The installed package, the example and the manual, against the cluster that $BAILIWICK starts."""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from bailiwick import Client, InvalidError, RefusedError, UnauthenticatedError
+from bailiwick.generated.api.person import export
+from bailiwick.models import BatchRequestEntry, Event, Item, RecommendRequest
+
+REPOSITORY = Path(__file__).parents[3]
+PROGRAM = os.environ.get("BAILIWICK")
+pytestmark = pytest.mark.skipif(not PROGRAM, reason="BAILIWICK names no program")
+
+
+@dataclass
+class DevCluster:
+    folder: Path
+    eu: str
+    us: str
+
+    def run(self, *words):
+        return subprocess.check_output([PROGRAM, *words], cwd=self.folder, text=True, timeout=60)
+
+    def create_key(self, name, *flags):
+        scope = "recommend events person items:write reports:read"
+        return self.run("key", "create", name, "--scope", scope, *flags).split()[-1]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("cluster")
+    log, deadline = folder / "dev.log", time.monotonic() + 120
+    command = [PROGRAM, "dev", "--base-port", "0", "--data", "none"]
+    with log.open("w") as out, subprocess.Popen(command, cwd=folder, stdout=out, stderr=out) as dev:
+        try:
+            while "more tokens" not in (text := log.read_text()):
+                assert dev.poll() is None and time.monotonic() < deadline, text
+                time.sleep(0.1)
+            edges = dict(re.findall(r"(\S+) +(http\S+) +admin", text))
+            yield DevCluster(folder, edges["EU-DE"], edges["US-CA"])
+        finally:
+            dev.terminate()
+
+
+@pytest.fixture(scope="module")
+def key(cluster):
+    return cluster.create_key("shop")
+
+
+@pytest.fixture
+def client(cluster, key):
+    with Client(cluster.eu, key, timeout_s=20) as client:
+        yield client
+
+
+def run_python(cluster, key, *words):
+    env = os.environ | {"BAILIWICK_URL": cluster.eu, "BAILIWICK_KEY": key}
+    return subprocess.check_output([sys.executable, *words], env=env, text=True, timeout=120)
+
+
+def test_the_manual_runs(cluster, key):
+    manual = (REPOSITORY / "docs/backend.md").read_text()
+    code = "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
+    output = run_python(cluster, key, "-c", code.replace("http://127.0.0.1:8080", cluster.eu))
+    assert "linked@eu" in output and "profile_std" in output
+
+
+def test_the_example_runs(cluster, key):
+    output = run_python(cluster, key, REPOSITORY / "examples/backend/shop.py")
+    for line in ("stored: linked@eu", "at login: 1", "\nmail to anna", "no mail to carl"):
+        assert line in output, output
+
+
+def test_a_key_finds_its_domain_from_another_address_of_a_foreign_edge(cluster, key):
+    with Client(cluster.us.replace("127.0.0.1", "localhost"), key, timeout_s=20) as client:
+        assert client.for_user("dora", home="DE").recommend().served_by.domain == "eu"
+        with pytest.raises(RefusedError, match="use a key of us"):
+            client.for_user("dora", home="US-CA").recommend()
+
+
+def test_a_token_finds_home_from_abroad(cluster, client):
+    token = client.for_user("zoë/5%", home="DE", age_band="18+").create_token()
+    with Client(cluster.us, timeout_s=20) as abroad:
+        user = abroad.for_token(token.token)
+        user.put_consent("granted")
+        assert user.record_events([Event(item="a", kind="view")]).stored == "linked@eu"
+    assert client.for_user("zoë/5%", home="DE").get_consent().consent == "granted"
+
+
+def test_events_from_many_threads_count_once(client):
+    user = client.for_user("emil", home="DE", age_band="18+")
+    user.put_consent("granted")
+    events = [Event(id=f"e-{number}", item="a", kind="view") for number in range(5)]
+    with ThreadPoolExecutor(4) as threads:
+        answers = list(threads.map(user.record_events, [events] * 4))
+    assert sum(answer.accepted for answer in answers) == 5
+    assert len(export.sync(client=user.api).events) == 5
+
+
+def test_a_batch_names_an_erased_user(client):
+    user = client.for_user("fred", home="DE", age_band="18+")
+    user.put_consent("granted")
+    receipt = user.erase()
+    assert user.get_erasure(receipt.id).id == receipt.id
+    request = RecommendRequest(revision=user.revision)
+    entry = BatchRequestEntry(user="fred", home="DE", request=request)
+    [(_, slate)] = client.recommend_many([entry])
+    assert "erased_user" in [notice.key for notice in slate.notices]
+
+
+def test_each_list_of_a_batch_has_its_own_quiet_hours(cluster):
+    child = {"user": "gil", "home": "US-NE", "age_band": "13"}
+    requests = [RecommendRequest(purpose="notification", local_hour=hour) for hour in (2, 17)]
+    entries = [BatchRequestEntry(**child, request=request) for request in requests]
+    with Client(cluster.eu, cluster.create_key("shop", "--domain", "us"), timeout_s=20) as client:
+        night, day = (slate.decision.variant for _, slate in client.recommend_many(entries))
+    assert night == "silent" != day
+
+
+def test_bad_input_is_named(client):
+    assert client.put_items([Item(item="a"), Item(item="b", min_age=99)]).errors[0].line == 2
+    with pytest.raises(InvalidError) as failed:
+        client.for_user(None).recommend(RecommendRequest(limit=0))
+    assert failed.value.field == "limit"
+
+
+def test_a_revoked_key_is_refused(cluster):
+    with Client(cluster.eu, cluster.create_key("old"), timeout_s=20) as client:
+        assert client.get_report().domain == "eu"
+        cluster.run("key", "revoke", "old")
+        with pytest.raises(UnauthenticatedError, match="revoked"):
+            for _ in range(100):
+                client.get_report()
+                time.sleep(0.1)
