@@ -1,0 +1,237 @@
+import createClient, { type Client } from "openapi-fetch";
+
+import { DeviceStore } from "./device.js";
+import { BailiwickError, hasKind, isTransient } from "./error.js";
+import { KeptItems, KeptLists } from "./kept.js";
+import { Outbox, type WaitingEvent } from "./outbox.js";
+import type { paths } from "./schema.js";
+import { Transport } from "./transport.js";
+import type { ClientOptions, List, NewEvent, Schemas } from "./types.js";
+
+/** The time after which a kept list stands in for a slow answer. */
+const PATIENCE_MS = 2000;
+const SESSION_LENGTH_MAX = 200;
+const EXCLUDE_LENGTH_MAX = 1000;
+const OPT_OUT_CODES = ["USER_OFF", "CONSENT_WITHDRAWN", "CONSENT_REFUSED"];
+
+const isBlock = ({ kind }: NewEvent) => kind === "block" || kind === "dislike";
+const isUnblock = ({ kind, of }: NewEvent) => kind === "unblock" || of === "block" || of === "dislike";
+const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && (kind === "impression" || kind === "view");
+
+/** The client of one user or guest. It dispatches `change` when lists that are on screen no longer hold. */
+export class Bailiwick extends EventTarget {
+  /** Every route, typed. Its calls get the right edge, the credentials and retries. */
+  readonly api: Client<paths>;
+  readonly isGuest: boolean;
+  readonly hasDeviceHistory: boolean;
+  readonly #options: ClientOptions;
+  readonly #transport: Transport;
+  readonly #store: DeviceStore;
+  readonly #outbox: Outbox;
+  readonly #lists: KeptLists;
+  readonly #history: KeptItems;
+  /** The blocks that no home has stored. They go with each request, as `exclude`. */
+  readonly #blocks: KeptItems;
+  readonly #listeners = new AbortController();
+  #revision?: string;
+  /** Grows with each choice of the user. An answer from before a choice is not kept. */
+  #epoch = 0;
+
+  constructor(options: ClientOptions) {
+    super();
+    const { edges, key, token, user, history, storage, storageConsent } = options;
+    this.isGuest = !token && !(key && user);
+    this.hasDeviceHistory = history === "device";
+    this.#options = options;
+    this.#transport = new Transport(options);
+    this.api = createClient({ baseUrl: "https://edge.invalid", fetch: (request) => this.#transport.forward(request) });
+    this.#store = new DeviceStore(JSON.stringify([edges[0], this.isGuest ? null : user?.id]), storage);
+    this.#outbox = new Outbox(this.#store, (events) => this.#deliver(events));
+    this.#lists = new KeptLists(this.#store);
+    this.#history = new KeptItems(this.#store, "history", SESSION_LENGTH_MAX);
+    this.#blocks = new KeptItems(this.#store, "blocks", EXCLUDE_LENGTH_MAX);
+    if (storageConsent !== undefined) this.setStorageConsent(storageConsent);
+    if (typeof document !== "undefined") this.#watchPage();
+  }
+
+  /** True while the user's switch is off or their consent is refused, as far as this device knows. */
+  get isOptedOut(): boolean {
+    return this.#store.read("opted-out") === true;
+  }
+
+  /** Returns a list. If no edge answers in time, the last list of the same request stands in until its `expires_at`. */
+  recommend(request: Schemas["RecommendRequest"] = {}, patienceMs = PATIENCE_MS): Promise<List> {
+    return new Promise((resolve, reject) => {
+      const fallBack = () => {
+        const kept = this.#lists.find(request);
+        if (kept) resolve(kept);
+      };
+      const timer = setTimeout(fallBack, patienceMs);
+      const fail = (error: Error) => {
+        if (isTransient(error)) fallBack();
+        reject(error);
+      };
+      void this.#fetchList(request)
+        .then(resolve, fail)
+        .finally(() => clearTimeout(timer));
+    });
+  }
+
+  /** Reports events. They go out in a batch after a second, or when the page is hidden. */
+  track(...events: NewEvent[]): void {
+    // Only the last word about an item goes out. If the device's clock is ahead, a batch loses its order.
+    for (const { item } of events.filter(({ kind }) => kind === "block" || kind === "unblock")) {
+      this.#outbox.discard((waiting) => waiting.item === item && ["block", "unblock"].includes(waiting.kind));
+    }
+    for (const event of events) this.#noteOnDevice(event);
+    if (!this.hasDeviceHistory) this.#outbox.add(this.isGuest ? events.filter(isReaction) : events);
+  }
+
+  /** Sends the waiting events now. If it rejects, they go on waiting. */
+  flush(): Promise<void> {
+    return this.#outbox.flush();
+  }
+
+  /** Changes the user's consent or switch. An opt-out clears the device at once, even without a connection. */
+  async setConsent(choice: Schemas["PutConsentRequest"]): Promise<void> {
+    const isOptOut = choice.toggle === "off" || choice.consent === "withdrawn" || choice.consent === "refused";
+    if (isOptOut) {
+      this.#setOptedOut(true);
+      this.#forgetPersonalData();
+      this.#outbox.discard((event) => !isBlock(event) && !isUnblock(event));
+      if (choice.consent === "withdrawn") this.setStorageConsent(false);
+    } else {
+      // Events from before a consent must not arrive under it.
+      await this.flush();
+    }
+    if (!this.isGuest) this.#noteWrite(await this.#transport.call<Schemas["Consent"]>("PUT", "/v1/me/consent", choice));
+    if (choice.toggle === "on") this.#setOptedOut(false);
+    this.#announceChange();
+  }
+
+  /** Says whether the app has the user's consent to store on the device. `false` deletes what is there. */
+  setStorageConsent(hasConsent: boolean): void {
+    if (hasConsent && !this.isGuest && !this.#options.user) {
+      throw new TypeError("storage needs the option user, to tell the users of a device apart while it is offline");
+    }
+    this.#store.setConsent(hasConsent);
+    if (!hasConsent) this.#forgetPersonalData();
+    this.#outbox.schedule();
+  }
+
+  /** Erases the user on the device, and then in the cluster. A guest has no receipt. */
+  async erase(): Promise<Schemas["ErasureReceipt"] | undefined> {
+    this.setStorageConsent(false);
+    this.#store.clear("");
+    const receipt = this.isGuest
+      ? undefined
+      : await this.#transport.call<Schemas["ErasureReceipt"]>("DELETE", "/v1/me");
+    this.#noteWrite(receipt ?? {});
+    this.#announceChange();
+    return receipt;
+  }
+
+  /** Returns a short token of the user, for their browser. It needs a server key. */
+  mintToken(request: Schemas["CreateTokenRequest"] = {}): Promise<Schemas["UserToken"]> {
+    return this.#transport.call("POST", "/v1/tokens", request);
+  }
+
+  /** Stops watching the page, and sends the waiting events. */
+  close(): Promise<void> {
+    this.#listeners.abort();
+    return this.flush();
+  }
+
+  async #fetchList(request: Schemas["RecommendRequest"]): Promise<List> {
+    const [epoch, revision] = [this.#epoch, this.#revision];
+    const body = {
+      revision,
+      receipt: this.#store.read("receipt"),
+      // A server's hour is not its user's.
+      local_hour: this.#options.key ? undefined : new Date().getHours(),
+      ...request,
+      session: this.#history.list(request.session),
+      exclude: this.#blocks.list(request.exclude),
+    };
+    let list;
+    try {
+      list = await this.#transport.call<List>("POST", "/v1/recommendations", body);
+    } catch (error) {
+      // The revision is of a cluster that has since been restored.
+      if (!revision || !hasKind(error, "stale")) throw error;
+      this.#revision = undefined;
+      return this.#fetchList(request);
+    }
+    await this.#transport.edges.adoptHome(list.home_edge);
+    if (epoch !== this.#epoch) return list;
+    // The user may have chosen on another device.
+    if (!this.isGuest) this.#setOptedOut(OPT_OUT_CODES.some((code) => list.decision?.reason_codes.includes(code)));
+    this.#noteWrite(list);
+    this.#lists.keep(request, list);
+    return list;
+  }
+
+  async #deliver(events: WaitingEvent[]): Promise<void> {
+    const { onError = console.warn } = this.#options;
+    const body = { events, receipt: this.#store.read("receipt") };
+    try {
+      const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, true);
+      this.#noteWrite(answer);
+      for (const [at, event] of events.entries()) {
+        const fault = answer.errors.find(({ field }) => field.startsWith(`events[${at}]`));
+        if (fault) onError(new BailiwickError({ kind: "invalid", message: fault.error, field: fault.field }));
+        // A buffered block holds only once home has it.
+        else if (isBlock(event) && !answer.stored.startsWith("buffer")) this.#blocks.remove(event.item);
+      }
+    } catch (error) {
+      if (!hasKind(error, "invalid", "refused")) throw error;
+      onError(error);
+    }
+  }
+
+  #noteOnDevice(event: NewEvent): void {
+    if (isBlock(event)) {
+      this.#blocks.add(event.item);
+      this.#lists.removeItem(event.item);
+      this.#history.remove(event.item);
+    } else if (isUnblock(event)) {
+      this.#blocks.remove(event.item);
+    } else if (event.kind === "undo") {
+      this.#history.remove(event.item);
+    } else if (this.hasDeviceHistory && !this.isOptedOut && event.kind !== "impression") {
+      this.#history.add(event.item);
+    }
+  }
+
+  #noteWrite({ receipt, revision }: { receipt?: string | null; revision?: string | null }): void {
+    if (receipt) this.#store.write("receipt", receipt);
+    if (revision) this.#revision = revision;
+  }
+
+  #setOptedOut(isOptedOut: boolean): void {
+    if (isOptedOut === this.isOptedOut) return;
+    this.#store.write("opted-out", isOptedOut);
+    this.#lists.clear();
+    this.#history.clear();
+  }
+
+  #forgetPersonalData(): void {
+    this.#epoch++;
+    this.#lists.clear();
+    this.#history.clear();
+  }
+
+  #announceChange(): void {
+    this.#epoch++;
+    this.#lists.clear();
+    this.dispatchEvent(new Event("change"));
+  }
+
+  #watchPage(): void {
+    const { signal } = this.#listeners;
+    const flush = () => void this.flush().catch(() => undefined);
+    addEventListener("online", () => this.#transport.edges.clearPenalties(), { signal });
+    // Phones often end a hidden page without `pagehide`.
+    for (const type of ["online", "pagehide", "visibilitychange"]) addEventListener(type, flush, { signal });
+  }
+}

@@ -1,0 +1,101 @@
+import type { DeviceStore } from "./device.js";
+import type { NewEvent } from "./types.js";
+
+/** Browsers send at most 64 KiB for a page that closes. */
+const BATCH_LENGTH_MAX = 100;
+const EVENTS_MAX = 1000;
+const DELAY_MS = 1000;
+const DELAY_MS_MAX = 60_000;
+/** Each event has a key of its own, so two tabs never overwrite each other's. */
+const PREFIX = "event:";
+
+export type WaitingEvent = NewEvent & { id: string; at: string };
+
+/** The events that the cluster has not confirmed. Their ids never change, so a second delivery does not count. */
+export class Outbox {
+  readonly #store: DeviceStore;
+  readonly #deliver: (events: WaitingEvent[]) => Promise<void>;
+  /** The deliveries under way, by the ids of their events. */
+  readonly #deliveries = new Map<string, Promise<void>>();
+  #timer?: ReturnType<typeof setTimeout>;
+  #failures = 0;
+  #lastMs = 0;
+
+  /** `deliver` rejects if the events shall be sent again. */
+  constructor(store: DeviceStore, deliver: (events: WaitingEvent[]) => Promise<void>) {
+    this.#store = store;
+    this.#deliver = deliver;
+  }
+
+  add(events: NewEvent[]): void {
+    // Calls get different times, which order a block and its unblock. The purchases of one call stay one order.
+    this.#lastMs = Math.max(Date.now(), this.#lastMs + 1);
+    for (const event of events) {
+      const { id = createId(), at } = event;
+      this.#store.write(PREFIX + id, { ...event, id, at: at ?? new Date(this.#lastMs).toISOString() });
+    }
+    // A full outbox loses impressions first, and among them the oldest.
+    const rank = ({ kind }: WaitingEvent) => Number(kind !== "impression");
+    const byWorth = this.#listEvents().sort((a, b) => rank(a) - rank(b));
+    this.#remove(byWorth.slice(0, -EVENTS_MAX));
+    this.schedule();
+  }
+
+  discard(isUnwanted: (event: WaitingEvent) => boolean): void {
+    this.#remove(this.#listEvents().filter(isUnwanted));
+  }
+
+  /** Flushes after a second. Each failure doubles the delay. */
+  schedule(): void {
+    if (this.#timer !== undefined || !this.#listEvents().length) return;
+    const delayMs = Math.min(DELAY_MS * 2 ** this.#failures, DELAY_MS_MAX);
+    this.#timer = setTimeout(() => void this.flush().catch(() => undefined), delayMs);
+    // Endless retries must not keep a Node.js program alive.
+    if (this.#failures) (this.#timer as { unref?: () => void }).unref?.();
+  }
+
+  async flush(): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    try {
+      for (let batch; (batch = this.#takeBatch()).length;) await this.#send(batch);
+      await Promise.all(this.#deliveries.values());
+      this.#failures = 0;
+    } catch (error) {
+      this.#failures++;
+      this.schedule();
+      throw error;
+    }
+  }
+
+  #takeBatch(): WaitingEvent[] {
+    const unsent = this.#listEvents().filter(({ id }) => !this.#deliveries.has(id));
+    return unsent.slice(0, BATCH_LENGTH_MAX);
+  }
+
+  async #send(batch: WaitingEvent[]): Promise<void> {
+    const delivery = this.#deliver(batch);
+    for (const { id } of batch) this.#deliveries.set(id, delivery);
+    try {
+      await delivery;
+      this.#remove(batch);
+    } finally {
+      for (const { id } of batch) this.#deliveries.delete(id);
+    }
+  }
+
+  /** Returns the events, oldest first. One that is damaged could never be removed, so it is left out. */
+  #listEvents(): WaitingEvent[] {
+    const entries = this.#store.list<WaitingEvent>(PREFIX).filter(([key, { id }]) => key === PREFIX + id);
+    return entries.map(([, event]) => event).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+  }
+
+  #remove(events: WaitingEvent[]): void {
+    for (const { id } of events) this.#store.delete(PREFIX + id);
+  }
+}
+
+/** `crypto.randomUUID` is missing on pages without TLS. */
+function createId(): string {
+  return crypto.getRandomValues(new BigUint64Array(2)).reduce((id, part) => id + part.toString(36), "");
+}

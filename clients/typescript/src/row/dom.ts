@@ -1,0 +1,19 @@
+/** Creates an element that a page can style as `::part(name)`. Texts become text nodes, never markup. */
+export function createPart<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  part: string,
+  properties: Partial<HTMLElementTagNameMap[Tag]> = {},
+  ...children: (Node | string | false | undefined)[]
+): HTMLElementTagNameMap[Tag] {
+  const element = Object.assign(document.createElement(tag), properties);
+  element.setAttribute("part", part);
+  element.append(...children.filter((child): child is Node | string => !!child));
+  return element;
+}
+
+/** Returns an address only if it is a web address. A catalog may hold `javascript:` ones. */
+export function toWebAddress(value: unknown): string | undefined {
+  if (typeof value !== "string" || !value || !URL.canParse(value, document.baseURI)) return undefined;
+  const { protocol, href } = new URL(value, document.baseURI);
+  return protocol === "https:" || protocol === "http:" ? href : undefined;
+}

@@ -1,0 +1,122 @@
+import { buildKeyHeaders, TokenCache } from "./credentials.js";
+import { EdgeDirectory } from "./edges.js";
+import { BailiwickError, hasKind, isTransient } from "./error.js";
+import type { ClientOptions } from "./types.js";
+
+const TRIES_MAX = 4;
+const BACKOFF_MS = 100;
+/** If the cluster asks for a longer wait, the caller gets the error. */
+const WAIT_MS_MAX = 5000;
+const QUICK_TIMEOUT_MS = 5000;
+/** A router works on a request for at most 60 seconds. */
+const SLOW_TIMEOUT_MS = 65_000;
+
+const HOME_ROUTES = /^\/v1\/(events|me|erasures)\b/;
+const QUICK_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/consent)(\?|$)/;
+/** The routes that may be sent again after an unknown outcome, beside every `GET`. */
+const REPEATABLE_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/(consent|merge|move))\b/;
+
+interface Answer {
+  response: Response;
+  /** The JSON of the response. It is absent for other media types. */
+  body?: { home_edge?: string };
+}
+
+/** Brings a request to the right edge with the user's credentials, and repeats it where that is safe. */
+export class Transport {
+  readonly edges: EdgeDirectory;
+  readonly #fetch: typeof fetch;
+  readonly #keyHeaders?: [string, string][];
+  readonly #tokens?: TokenCache;
+
+  constructor({ edges, key, token, user, fetch: send = fetch }: ClientOptions) {
+    if (key && token) throw new TypeError("key and token are both set, a client takes one of them");
+    // A browser's `fetch` throws if it is called as a method of another object.
+    this.#fetch = (url, init) => send(url, init);
+    this.edges = new EdgeDirectory(edges, this.#fetch, !key);
+    if (key) this.#keyHeaders = buildKeyHeaders(key, user);
+    if (token) this.#tokens = new TokenCache(token, user?.id);
+  }
+
+  /** Returns the JSON of a successful answer. Unlike `forward`, it starts at once, as a closing page needs it to. */
+  async call<T>(method: string, path: string, body?: object, keepalive = false): Promise<T> {
+    const headers = { "Content-Type": "application/json" };
+    const answer = await this.#send(path, { method, headers, body: JSON.stringify(body), keepalive });
+    if (answer.response.ok && answer.body) return answer.body as T;
+    throw BailiwickError.fromResponse(answer.response.status, answer.body);
+  }
+
+  /** Acts as `fetch` for the generated client. Only the path and the query of the request's address count. */
+  async forward(request: Request): Promise<Response> {
+    const { method, headers, signal } = request;
+    const { pathname, search } = new URL(request.url);
+    const bytes = await request.arrayBuffer();
+    const body = bytes.byteLength ? bytes : undefined;
+    return (await this.#send(pathname + search, { method, headers, signal, body })).response;
+  }
+
+  async #send(path: string, init: RequestInit): Promise<Answer> {
+    const isRepeatable = init.method === "GET" || REPEATABLE_ROUTES.test(path);
+    for (let tries = 1; ; tries++) {
+      let answer, error;
+      try {
+        answer = await this.#sendAsUser(path, init);
+        if (answer.response.ok) return answer;
+        error = BailiwickError.fromResponse(answer.response.status, answer.body);
+      } catch (thrown) {
+        error = thrown;
+      }
+      const isSafe = isRepeatable || !hasKind(error, "uncertain");
+      const waitMs = isTransient(error) && isSafe ? chooseWaitMs(error, tries) : Infinity;
+      if (tries < TRIES_MAX && waitMs <= WAIT_MS_MAX) await new Promise((resolve) => setTimeout(resolve, waitMs));
+      else if (answer) return answer;
+      else throw error;
+    }
+  }
+
+  /** Makes one try. It renews a refused token, and follows a redirect with the token, each at most once. */
+  async #sendAsUser(path: string, init: RequestInit, canRenew = true, canFollow = true): Promise<Answer> {
+    const token = await this.#tokens?.get();
+    if (canFollow) await this.edges.adoptHome(token?.homeEdge);
+    const edge = await (HOME_ROUTES.test(path) && !this.#keyHeaders ? this.edges.findHome() : this.edges.findNearest());
+    const headers = new Headers(init.headers);
+    for (const [name, value] of this.#keyHeaders ?? []) headers.set(name, value);
+    if (token) headers.set("Authorization", `Bearer ${token.jwt}`);
+    const answer = await this.#exchange(edge, path, { ...init, headers });
+    if (!token) return answer;
+
+    // The redirect has dropped the token. Even with the status 200, the request has not reached the user's data.
+    if (answer.response.redirected && answer.body?.home_edge) {
+      const isEdge = await this.edges.adoptHome(answer.body.home_edge);
+      if (isEdge && canFollow) return this.#sendAsUser(path, init, canRenew, false);
+      throw new BailiwickError({ kind: "unavailable", message: `can't follow a redirect to ${answer.body.home_edge}` });
+    }
+    if (answer.response.status !== 401 || !canRenew) return answer;
+    this.#tokens?.discard(token);
+    return this.#sendAsUser(path, init, false, canFollow);
+  }
+
+  /** Reads the whole body, so that a connection that breaks midway counts as a failed try. */
+  async #exchange(edge: string, path: string, init: RequestInit): Promise<Answer> {
+    const timeout = AbortSignal.timeout(QUICK_ROUTES.test(path) ? QUICK_TIMEOUT_MS : SLOW_TIMEOUT_MS);
+    const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout;
+    // A key works in no other domain, and the headers that name its user must not go there.
+    const redirect = this.#keyHeaders ? "manual" : "follow";
+    try {
+      const response = await this.#fetch(edge + path, { ...init, signal, redirect });
+      const text = await response.clone().text();
+      if (response.status >= 500 || response.status === 429) this.edges.penalize(edge);
+      const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
+      return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
+    } catch (cause) {
+      init.signal?.throwIfAborted();
+      this.edges.penalize(edge);
+      throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
+    }
+  }
+}
+
+/** The jitter keeps clients that failed together from coming back together. */
+function chooseWaitMs(error: BailiwickError, tries: number): number {
+  return (error.retryAfterMs ?? 0) + BACKOFF_MS * 2 ** (tries - 1) * Math.random();
+}

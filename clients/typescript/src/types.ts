@@ -1,0 +1,44 @@
+import type { components } from "./schema.js";
+
+/** The messages of the interface, by name. */
+export type Schemas = components["schemas"];
+
+/** A list of recommendations. `is_kept` marks an earlier one that stands in while no edge answers. */
+export type List = Schemas["RecommendResponse"] & { is_kept?: true };
+
+/** An event as an app reports it. The client fills in a missing `id` and `at`. */
+export type NewEvent = Omit<Schemas["Event"], "id"> & { id?: string; item: string; kind: string };
+
+/** The user that a client acts for. Only a server key needs more than the `id`. */
+export interface User {
+  /** The claim `sub` of the user's tokens. */
+  id: string;
+  home?: string;
+  ageBand?: string;
+  ageAssurance?: string;
+  /** The place where the user is, or else their IP address. */
+  jurisdiction?: string;
+  address?: string;
+}
+
+/** Returns a new token: the answer of `POST /v1/tokens`, or the JWT of another issuer. */
+export type TokenSource = () => Promise<string | Schemas["UserToken"]>;
+
+export interface ClientOptions {
+  /** The addresses of some routers. They name the other edges. A server key goes only to these. */
+  edges: string[];
+  /** Called at first, before a token expires, and after a 401. Without it and without `key`, the user is a guest. */
+  token?: TokenSource;
+  /** A server key. It must never reach a browser. */
+  key?: string;
+  user?: User;
+  /** The first value for `setStorageConsent`. While it is unknown, the client does not touch the device. */
+  storageConsent?: boolean;
+  /** With `device`, no event leaves the device. The history goes only as the `session` of requests. */
+  history?: "cluster" | "device";
+  /** Hears of events that the cluster has refused for good. The default is `console.warn`. */
+  onError?: (error: Error) => void;
+  /** The default is `localStorage`. */
+  storage?: Storage;
+  fetch?: typeof fetch;
+}

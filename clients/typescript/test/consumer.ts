@@ -1,0 +1,16 @@
+// An app that uses the packed package. `check` compiles and runs it outside the checkout.
+
+import { Bailiwick, type List } from "bailiwick";
+import type { BailiwickRow } from "bailiwick/row";
+
+const fetch = () => Promise.resolve(Response.json({ items: [{ item: "tent" }] }));
+const client = new Bailiwick({ edges: ["https://eu.test"], key: "key", fetch });
+const list: List = await client.recommend({ limit: 1 });
+if (list.items[0]?.item !== "tent") throw new Error("the list is not the edge's");
+
+export async function checkTypes(row: BailiwickRow): Promise<number | undefined> {
+  // @ts-expect-error The route does not exist.
+  await row.client.api.GET("/v1/nothing");
+  const { data } = await row.client.api.GET("/v1/report", { params: { query: { days: 7 } } });
+  return data?.rows[0]?.clicks;
+}

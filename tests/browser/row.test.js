@@ -1,0 +1,251 @@
+// Uses `<bailiwick-row>` on the pages of examples/web, which are on another origin than the cluster.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { auditPage, launchBrowser } from "./browser.js";
+import { createFolder, startCluster } from "./cluster.js";
+
+const ANNA = { "X-User": "anna", "X-User-Home": "DE", "X-User-Age-Band": "18+" };
+const API = /\/v1\/|\/token$/;
+const DAY_MS = 86_400_000;
+
+const folder = createFolder();
+let cluster, browser, key, server, shop, usEdge;
+before(async () => {
+  cluster = await startCluster(folder);
+  const create = ["key", "create", "shop", "--scope", "recommend events person items:write reports:read"];
+  key = execFileSync(process.env.BAILIWICK, create, { cwd: folder, encoding: "utf8", stdio: "pipe" })
+    .trim()
+    .split("\n")
+    .at(-1);
+  usEdge = (await call("GET", "/v1/edges")).edges.find(({ domain }) => domain === "us").url;
+  const env = { BAILIWICK_KEY: key, EDGE: cluster.edge, PORT: "0" };
+  server = spawn(process.execPath, ["../../examples/web/server.js"], { env, stdio: ["ignore", "pipe", "inherit"] });
+  shop = String(await once(server.stdout, "data")).match(/http:[^/]*\/\/[^/]+/)[0];
+  browser = await launchBrowser();
+});
+after(() => Promise.all([server?.kill(), browser?.close(), cluster?.stop()]));
+
+async function call(method, path, body, user = {}) {
+  const headers = { Authorization: `Bearer ${key}`, "X-Request-Timeout-Ms": "20000", ...user };
+  const response = await fetch(cluster.edge + path, { method, headers, body: JSON.stringify(body) });
+  assert.ok(response.ok, await response.clone().text());
+  return response.json();
+}
+
+async function waitUntil(read, isDone) {
+  for (const end = Date.now() + 20_000; ; await sleep(100)) {
+    const value = await read();
+    if (isDone(value)) return value;
+    assert.ok(Date.now() < end, `still ${JSON.stringify(value)}`);
+  }
+}
+
+const chooseForAnna = (consent) => call("PUT", "/v1/me/consent", { consent, toggle: "unset" }, ANNA);
+const exportAnna = () => call("GET", "/v1/me/export", undefined, ANNA);
+const readTitles = (page) => page.locator("[part=title]").allTextContents();
+const readList = (page) => page.locator("bailiwick-row").evaluate((row) => row.list);
+const readFocus = (page) => page.locator("bailiwick-row").evaluate((row) => row.shadowRoot.activeElement?.part.value);
+const waitForState = (page, state) => page.locator(`bailiwick-row[data-state=${state}]`).waitFor({ state: "attached" });
+const flush = (page) => page.locator("bailiwick-row").evaluate((row) => row.client.flush());
+
+/** Returns the kinds of the events that home has stored for a list, except impressions. */
+async function readActions({ decision }) {
+  const { events } = await exportAnna();
+  return events
+    .filter(({ log_id, kind }) => log_id === decision.log_id && kind !== "impression")
+    .map(({ kind }) => kind);
+}
+
+/** Opens a page of the example, whose row gets further attributes. A script error or a CSP violation fails the test. */
+async function visit(t, path, attributes = {}, options = {}) {
+  const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, ...options });
+  await context.addInitScript((attributes) => {
+    // This is after the page is parsed, and before its deferred scripts run.
+    const setAll = () =>
+      Object.entries(attributes).forEach((pair) => document.querySelector("bailiwick-row")?.setAttribute(...pair));
+    document.addEventListener("readystatechange", setAll, { once: true });
+  }, attributes);
+  const page = await context.newPage();
+  const faults = [];
+  page.on("pageerror", (error) => faults.push(error.message));
+  page.on("console", (line) => /Content.Security.Policy/i.test(line.text()) && faults.push(line.text()));
+  t.after(async () => {
+    await context.close();
+    assert.deepEqual(faults, []);
+  });
+  await page.goto(shop + path);
+  await waitForState(page, "ready");
+  return page;
+}
+
+/** Does something that makes the row load, and returns the new list. */
+async function reloadBy(page, action) {
+  const { log_id } = (await readList(page)).decision;
+  await action();
+  return waitUntil(
+    () => readList(page),
+    (list) => list && list.decision.log_id !== log_id,
+  );
+}
+
+test("a guest gets reasons, reports only the cards in view, and stores nothing", async (t) => {
+  const page = await visit(t, "/", { row: "popular" }, { viewport: { width: 420, height: 800 } });
+  assert.equal(await page.locator("[part=reason]:not(:empty)").count(), 12);
+  assert.equal(await page.locator("[part=controls] *").count(), 0);
+  const findReport = async () => (await page.requests()).find((request) => request.url().endsWith("/v1/events"));
+  const { events } = (await waitUntil(findReport, Boolean)).postDataJSON();
+  assert.deepEqual(events.map(({ kind, position }) => `${kind} ${position}`).sort(), ["impression 1", "impression 2"]);
+
+  const [title] = await readTitles(page);
+  await page.getByRole("link", { name: title }).click();
+  await page.getByRole("button", { name: `Less of this: ${title}` }).click();
+  await flush(page);
+  await reloadBy(page, () => page.locator("bailiwick-row").evaluate((row) => row.setAttribute("limit", "11")));
+  assert.ok(!(await readTitles(page)).includes(title));
+  assert.deepEqual(await page.context().storageState({ indexedDB: true }), { cookies: [], origins: [] });
+  // The report shows a row from 20 people on. The last test reads it.
+  for (let guest = 0; guest < 30; guest++) {
+    await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", body: '{"row": "popular"}' });
+  }
+});
+
+test("the keyboard consents, hides, undoes, switches off and withdraws", async (t) => {
+  const page = await visit(t, "/account");
+  const press = async (...keys) => {
+    for (const key of keys) await page.keyboard.press(key);
+  };
+  const assertCode = (list, code) => assert.ok(list.decision.reason_codes.includes(code), code);
+  await auditPage(page, "row-asking", true);
+  assertCode(await reloadBy(page, () => press("Tab", "Enter")), "BASIS_CONSENT");
+  assert.equal(await readFocus(page), "switch");
+
+  const [{ item, title }] = (await readList(page)).items;
+  await press("Tab", "Tab", "Tab", "Enter");
+  assert.equal(await readFocus(page), "button undo");
+  assert.equal(await page.getByRole("status").textContent(), `${title} is hidden.`);
+  await auditPage(page, "row-hidden", true);
+  await flush(page);
+  assert.deepEqual((await exportAnna()).blocked, [item]);
+  await press("Space");
+  assert.equal(await readFocus(page), "button less");
+  await flush(page);
+  assert.deepEqual((await exportAnna()).blocked, []);
+
+  assertCode(await reloadBy(page, () => press("Shift+Tab", "Shift+Tab", "Shift+Tab", "Space")), "USER_OFF");
+  assert.equal(await page.getByRole("switch").isChecked(), false);
+  assertCode(await reloadBy(page, () => press("Tab", "Enter")), "CONSENT_WITHDRAWN");
+  assert.equal(await readFocus(page), "button reconsider");
+});
+
+test("abroad, lists come from the nearest edge, and a page that closes still reports home", async (t) => {
+  await chooseForAnna("granted");
+  const page = await visit(t, "/account", { edge: usEdge });
+  const list = await readList(page);
+  assert.ok(list.decision.reason_codes.includes("SCORED_AT_HOME"));
+  // No timer sends the events any more.
+  await page.clock.pauseAt(Date.now() + 60_000);
+  await page.getByRole("link").first().click();
+  await page.getByRole("button", { name: /^Buy/ }).click();
+  await page.goto("about:blank");
+  const actions = await waitUntil(
+    () => readActions(list),
+    (kinds) => kinds.length > 1,
+  );
+  assert.deepEqual(actions.sort(), ["purchase", "view"]);
+});
+
+test("a client that does not know its home follows the redirect with its token", async (t) => {
+  await chooseForAnna("granted");
+  const page = await visit(t, "/account");
+  const list = await readList(page);
+  const { token } = await call("POST", "/v1/tokens", {}, ANNA);
+  const click = { kind: "view", item: list.items[0].item, log_id: list.decision.log_id };
+  const consent = await page.evaluate(
+    async ([edge, token, click]) => {
+      const connect = () => new window.Bailiwick({ edges: [edge], token: async () => token });
+      const client = connect();
+      client.track(click);
+      await client.flush();
+      return (await connect().api.GET("/v1/me/consent")).data.consent;
+    },
+    [usEdge, token, click],
+  );
+  assert.deepEqual([consent, await readActions(list)], ["granted", ["view"]]);
+});
+
+test("offline, the last list stays until its end of life, and a click counts once", async (t) => {
+  await chooseForAnna("granted");
+  const page = await visit(t, "/account", { storage: "granted" });
+  const [context, list, titles] = [page.context(), await readList(page), await readTitles(page)];
+  await context.route(API, (route) => route.abort());
+  await page.getByRole("link").first().click();
+  await page.reload();
+  await waitForState(page, "kept");
+  assert.deepEqual([await readTitles(page), await readActions(list)], [titles, []]);
+
+  // The network comes back, but loses the first answer to the events.
+  const loseAnswer = (route) => route.fetch().then(() => route.abort());
+  await context.setOffline(true);
+  await context.unroute(API);
+  await context.route(/v1\/events$/, loseAnswer, { times: 1 });
+  const repeated = page.waitForResponse(/v1\/events$/);
+  await context.setOffline(false);
+  await waitForState(page, "ready");
+  assert.ok((await (await repeated).json()).duplicates > 0);
+  assert.deepEqual(await readActions(list), ["view"]);
+
+  await context.route(API, (route) => route.abort());
+  await page.clock.install();
+  await page.reload();
+  await waitForState(page, "kept");
+  await auditPage(page, "row-kept", true);
+  await page.clock.fastForward(DAY_MS);
+  assert.deepEqual(await readTitles(page), []);
+  await page.locator("bailiwick-row").evaluate((row) => row.setAttribute("storage", "denied"));
+  assert.equal(await page.evaluate(() => localStorage.length), 0);
+});
+
+test("a history on the device leads the list, and home stores none of it", async (t) => {
+  await chooseForAnna("granted");
+  const page = await visit(t, "/account", { history: "device" });
+  const first = await readList(page);
+  await page.getByRole("link").first().click();
+  await flush(page);
+  const next = await reloadBy(page, () =>
+    page.locator("bailiwick-row").evaluate((row) => row.setAttribute("limit", "50")),
+  );
+  assert.ok(next.items.some(({ why }) => why.some(({ signal }) => signal === "ses")));
+  assert.deepEqual(await readActions(first), []);
+});
+
+test("text stays text, only web addresses become links, and the page has the words", async (t) => {
+  const title = '<img src=x onerror="throw 1"> & <b>bold</b>';
+  const hostile = { url: " JavaScript:throw 1", image: "javascript:throw 1", price: "<i>free</i>" };
+  await call("PATCH", "/v1/items/sea-1", { title, attributes: hostile });
+  const attributes = { link: "/sea-2", image: `${cluster.shop}/shop/covers/sea-2`, price: 1234.5 };
+  const { revision } = await call("PATCH", "/v1/items/sea-2", { attributes });
+  const request = JSON.stringify({ candidates: ["sea-1", "sea-2"], revision });
+  const texts = JSON.stringify({ heading: "Für dich", less: "Weniger davon", popular: "beliebt", editors: "beliebt" });
+  const page = await visit(t, "/", { request, texts, lang: "de", link: "", image: "" });
+  assert.ok((await readTitles(page)).includes(title));
+  assert.deepEqual(await page.getByRole("link").evaluateAll((links) => links.map(({ href }) => href)), [
+    `${shop}/sea-2`,
+  ]);
+  assert.equal(await page.locator("bailiwick-row").locator("b, i, img:not([src^=http])").count(), 0);
+  assert.match(await page.getByRole("list", { name: "Für dich" }).textContent(), /1\.234,50\s€beliebtWeniger davon/);
+  await auditPage(page, "row-texts", true);
+});
+
+test("the report has the guest's impressions and click", async () => {
+  const { rows } = await waitUntil(
+    () => call("GET", "/v1/report?row=popular"),
+    ({ rows }) => rows.length,
+  );
+  assert.ok(rows[0].impressions >= 2);
+  assert.equal(rows[0].clicks, 1);
+});
