@@ -13,7 +13,9 @@ use super::{TokenScope, VerifiedToken};
 /// token lacks a scope.
 pub fn check_access(rule: AccessRule, token: Option<&VerifiedToken>) -> Result<(), Failure> {
     match (rule, token) {
-        (AccessRule::Open(_), None) | (AccessRule::Token, Some(_)) => Ok(()),
+        (AccessRule::Public, _) | (AccessRule::Open(_), None) | (AccessRule::Token, Some(_)) => {
+            Ok(())
+        }
         (AccessRule::Token | AccessRule::Scoped(_), None) => {
             Err(Failure::new(ErrorKind::Unauthenticated, "a bearer token is needed"))
         }

@@ -71,6 +71,7 @@ impl TokenClaims {
                 .map(|seconds| UnixMillis(seconds.cast_signed().saturating_mul(1000)).plus_ms(999)),
             child,
             expires,
+            server_key: None,
         };
         if !verified.may_speak_for(&verified.home) {
             return Err(TokenRefusal::Home);

@@ -26,6 +26,12 @@ pub(super) struct VerifyingKey {
     pub(super) key: DecodingKey,
 }
 
+impl VerifyingKey {
+    pub(super) fn from_ed25519(public: &[u8]) -> Self {
+        Self { kid: None, algorithm: Algorithm::EdDSA, key: DecodingKey::from_ed_der(public) }
+    }
+}
+
 /// The keys that sign tokens. An empty set verifies none.
 pub(super) struct KeySet {
     text: Vec<u8>,

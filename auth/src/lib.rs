@@ -1,4 +1,4 @@
-//! Bearer tokens and OpenID logins.
+//! Bearer tokens, server keys and OpenID logins.
 //!
 //! Router and node verify a token in the same way, and neither trusts the other's result.
 
@@ -24,6 +24,8 @@ mod key_file;
 mod key_set;
 mod login;
 mod mint;
+mod named_user;
+mod server_keys;
 mod settings;
 mod verifier;
 
@@ -34,6 +36,10 @@ pub use jwks_refresh::{begin_safe_client, parse_safe_url};
 pub use key_file::TokenSetupError;
 pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};
+pub use named_user::{claim_to_header, read_named_user};
+pub use server_keys::{
+    KeyMode, KeyUse, generate_server_key, is_server_key, mint_user_token, refuse_without_key,
+};
 pub use settings::{RawTokens, SettingProblem, TokenSettings};
 pub use verifier::TokenVerifier;
 
@@ -67,6 +73,8 @@ pub struct VerifiedToken {
     pub issued_by: Option<UnixMillis>,
     /// The time when the token expires.
     pub expires: UnixMillis,
+    /// The server key that stands behind the request, if one does.
+    pub server_key: Option<KeyUse>,
 }
 
 /// A registered client app.
@@ -195,6 +203,12 @@ pub enum TokenRefusal {
     /// The client app is not registered.
     #[error("the token's client (azp) is not registered")]
     Client,
+    /// No domain has this server key.
+    #[error("the server key is not known; `bailiwick key create` makes one")]
+    UnknownServerKey,
+    /// The server key was revoked, and with it the tokens that it has minted.
+    #[error("the server key was revoked")]
+    RevokedServerKey,
     /// The token has expired.
     #[error("the token has expired")]
     Expired,
@@ -210,6 +224,19 @@ pub enum TokenRefusal {
 }
 
 impl TokenRefusal {
+    /// Returns the failure of a request with a server key. `to_field` names the header or field that stands for a claim.
+    #[must_use]
+    pub fn to_key_failure(self, to_field: impl Fn(&str) -> String) -> Failure {
+        let (field, problem) = match self {
+            Self::Missing { claim } => (to_field(claim), "is missing".to_owned()),
+            Self::Malformed { claim, problem } => {
+                (to_field(claim), format!("is malformed: {problem}"))
+            }
+            other => return other.into(),
+        };
+        Failure::invalid_field(&field, format!("{field} {problem}"))
+    }
+
     /// Returns the error kind. Without keys, a new token would not help.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::{Issuer, Jurisdiction};
 use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
 use bailiwick_core::policy::Service;
+use bailiwick_proto::v1::ServerKey;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,9 @@ use super::TokenScope;
 use super::claims::RENAMABLE_CLAIMS;
 use super::jwks_refresh::parse_safe_url;
 
-const AUDIENCE_DEFAULT: &str = "bailiwick";
+pub(super) const AUDIENCE_DEFAULT: &str = "bailiwick";
+/// The issuer of the users of a cluster without a provider.
+const OWN_ISSUER: &str = "bailiwick";
 /// An issuer whose clock is ahead would spoil every fresh token. At a token's end, an app just fetches a new one.
 const START_LEEWAY_S: u64 = 60;
 const END_LEEWAY_S: u64 = 5;
@@ -27,7 +30,8 @@ const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawTokens {
-    /// The address of the OpenID provider, and the value of `iss`. Its keys are fetched and follow its rotation.
+    /// The address of the OpenID provider, and the value of `iss`. Its keys are fetched and follow its rotation. Server
+    /// keys need none.
     #[schemars(example = &"https://login.example.org", extend("usual" = true))]
     issuer: Option<String>,
     /// Several values of `iss` that share the other settings. `jwks` is then theirs.
@@ -88,9 +92,39 @@ enum RawAudience {
 #[derive(Debug, Clone, Default)]
 pub struct TokenSettings {
     pub(super) issuers: BTreeMap<Issuer, IssuerRules>,
+    /// The issuer that the settings name first. Server keys name its users.
+    first_issuer: Option<Issuer>,
+    /// The apps of a section without an issuer.
+    own_clients: Option<BTreeMap<String, Service>>,
 }
 
 impl TokenSettings {
+    /// Fills in the issuer and the app of a new server key where they are empty, and the app's kind of service.
+    ///
+    /// # Errors
+    /// The mend, if the app is not registered.
+    pub fn complete_server_key(&self, key: &mut ServerKey) -> Result<(), String> {
+        let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
+        if key.users_of.is_empty() {
+            let issuer = first.map(|(name, rules)| rules.users_of.as_ref().unwrap_or(name));
+            issuer.map_or(OWN_ISSUER, Issuer::as_str).clone_into(&mut key.users_of);
+        }
+        let any_name = if key.client.is_empty() { &key.name } else { &key.client };
+        let any = BTreeMap::from([(any_name.clone(), Service::General)]);
+        let clients =
+            first.map_or(&self.own_clients, |(_, rules)| &rules.clients).as_ref().unwrap_or(&any);
+        let is_meant = |(name, service): &(&String, &Service)| match key.client.as_str() {
+            "" => **service == Service::General,
+            client => *name == client,
+        };
+        let Some((client, service)) = clients.iter().find(is_meant) else {
+            let names = Vec::from_iter(clients.keys().map(String::as_str)).join(", ");
+            return Err(format!("name a registered app with --client: {names}"));
+        };
+        (key.client, key.service) = (client.clone(), service.to_string());
+        Ok(())
+    }
+
     /// Returns a warning for each issuer that may grant every scope.
     pub fn list_warnings(&self) -> impl Iterator<Item = String> {
         self.issuers.iter().filter(|(_, rules)| rules.scopes.is_none()).map(|(issuer, _)| {
@@ -137,6 +171,12 @@ pub(super) struct IssuerRules {
     pub(super) lifetime_s_max: u64,
 }
 
+impl Default for IssuerRules {
+    fn default() -> Self {
+        SectionReader::default().read_rules(&RawTokens::default(), None)
+    }
+}
+
 /// A setting that can't be used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingProblem {
@@ -155,7 +195,8 @@ impl TokenSettings {
         clients: BTreeMap<String, Service>,
     ) -> Self {
         let rules = SectionReader::default().read_rules(&RawTokens::default(), Some(jwks));
-        Self { issuers: [(issuer, IssuerRules { clients: Some(clients), ..rules })].into() }
+        let issuers = [(issuer.clone(), IssuerRules { clients: Some(clients), ..rules })].into();
+        Self { issuers, first_issuer: Some(issuer), own_clients: None }
     }
 }
 
@@ -191,9 +232,17 @@ impl SectionReader {
                 raw,
                 raw.jwks.clone().filter(|_| raw.issuers.is_empty()),
             );
-        } else if raw.issuers.is_empty() && (raw.providers.is_empty() || raw.has_restrictions()) {
-            self.report("issuers", "name at least one issuer; providers inherit no setting");
-            self.read_rules(raw, None);
+        } else if raw.issuers.is_empty() {
+            self.settings.own_clients = self.read_rules(raw, None).clients;
+            let is_lost = raw.has_restrictions()
+                || if raw.providers.is_empty() {
+                    section != "tokens" || raw.jwks.is_some()
+                } else {
+                    raw.clients.is_some()
+                };
+            if is_lost {
+                self.report("issuers", "name at least one issuer; providers inherit no setting");
+            }
         }
         for (at, provider) in raw.providers.iter().enumerate() {
             self.read_section(&format!("{section}.providers[{at}]"), provider);
@@ -205,7 +254,8 @@ impl SectionReader {
             self.report(key, format!("{problem}; or name a file with the issuer's keys in `jwks`"));
         }
         let rules = self.read_rules(raw, jwks);
-        let Some(issuer) = self.parse_value(key, text) else { return };
+        let Some(issuer) = self.parse_value::<Issuer>(key, text) else { return };
+        self.settings.first_issuer.get_or_insert_with(|| issuer.clone());
         if self.settings.issuers.insert(issuer, rules).is_some() && key == "issuer" {
             self.report(key, format!("`{text}` is named twice"));
         }
@@ -292,7 +342,6 @@ impl RawTokens {
     /// Returns true if the section restricts tokens. Without an issuer, that would have no effect.
     fn has_restrictions(&self) -> bool {
         self.audience.is_some()
-            || self.clients.is_some()
             || self.homes.is_some()
             || self.users_of.is_some()
             || self.scopes.is_some()

@@ -165,7 +165,10 @@ fn a_guardian_has_the_childs_controls_and_no_others() {
     let guardian = json!({"child": "kim", "scope": "guardian"});
     for (method, rule) in ACCESS_RULES {
         let is_control = method.starts_with("Person/");
-        let expected = is_control || rule == AccessRule::Token;
+        // The node then mints for a server key alone.
+        let is_minting = method == "Tokens/Create";
+        let expected =
+            is_control || is_minting || matches!(rule, AccessRule::Token | AccessRule::Public);
         assert_eq!(allowed(guardian.clone(), method).is_ok(), expected, "{method}");
     }
     let childless = allowed(json!({"scope": "guardian"}), "Person/Export").unwrap_err();

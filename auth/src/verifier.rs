@@ -7,6 +7,7 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{Issuer, UnixMillis};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use parking_lot::RwLock;
 
 use super::cache::{CachedToken, VerifiedTokenCache};
 use super::claims::TokenClaims;
@@ -15,6 +16,7 @@ use super::header::SignedToken;
 use super::jwks_refresh::ProviderKeys;
 use super::key_file::KeyFile;
 use super::key_set::{KeySet, VerifyingKey};
+use super::server_keys::ServerKeyTable;
 use super::settings::IssuerRules;
 use super::{TokenRefusal, TokenSettings, TokenSetupError, VerifiedToken, crypto};
 
@@ -23,6 +25,7 @@ use super::{TokenRefusal, TokenSettings, TokenSetupError, VerifiedToken, crypto}
 pub struct TokenVerifier {
     issuers: BTreeMap<Issuer, TrustedIssuer>,
     pub(super) verified_tokens: VerifiedTokenCache,
+    pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
     subject_warning: Once,
 }
 
@@ -56,6 +59,7 @@ impl TokenVerifier {
         Ok(Self {
             issuers,
             verified_tokens: VerifiedTokenCache::default(),
+            server_keys: RwLock::default(),
             subject_warning: Once::new(),
         })
     }
@@ -93,12 +97,21 @@ impl TokenVerifier {
     /// [`TokenRefusal`] with the reason why the token was refused.
     pub fn verify(&self, token: &str, now: UnixMillis) -> Result<VerifiedToken, TokenRefusal> {
         if let Some(cached) = self.verified_tokens.get(token) {
+            if let Some(minter) = self.find_minter(&cached.claims)? {
+                return minter.check_minted(&cached.claims, now);
+            }
             let issuer = self.find_issuer(&cached.claims)?;
             if issuer.keys.current(now)?.has_key(&cached.key) {
                 return cached.claims.check(&issuer.rules, now);
             }
         }
         let signed = SignedToken::parse(token)?;
+        if let Some(minter) = self.find_minter(&signed.claims)? {
+            let (claims, key) = (signed.verify(&minter.signer)?, Arc::clone(&minter.signer));
+            let checked = minter.check_minted(&claims, now);
+            self.verified_tokens.insert(token, CachedToken { key, claims });
+            return checked;
+        }
         let issuer = self.find_issuer(&signed.claims)?;
         let verified =
             issuer.keys.find_key(&signed, now).and_then(|key| Ok((signed.verify(&key)?, key)));

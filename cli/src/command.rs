@@ -32,6 +32,8 @@ enum CliCommand {
     Cluster(cluster::ClusterArgs),
     /// Say in words how the cluster is. The same as `cluster status`.
     Status(cluster::StatusArgs),
+    /// Create, list and revoke the server keys of backends.
+    Key(cluster::KeyArgs),
     /// Make, list and verify the backup of a domain.
     Backup(cluster::BackupArgs),
     /// Fill an empty node from its domain's backup.
@@ -74,6 +76,7 @@ pub fn main() -> ExitCode {
         CliCommand::Pki(command) => block_on(pki::run(command)),
         CliCommand::Cluster(args) => block_on(args.run()),
         CliCommand::Status(args) => block_on(args.run()),
+        CliCommand::Key(args) => block_on(args.run()),
         CliCommand::Backup(args) => block_on(args.run()),
         CliCommand::Restore(args) => block_on(args.run()),
         CliCommand::Join(args) => block_on(args.run()),

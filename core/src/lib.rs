@@ -14,6 +14,7 @@ pub mod placement;
 pub mod places;
 pub mod policy;
 pub mod ranking;
+pub mod report;
 pub mod rng;
 pub mod routing;
 mod simd;

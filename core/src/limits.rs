@@ -40,6 +40,12 @@ pub const PAGED_ITEMS_MAX: usize = 10_000;
 pub const PROMOTIONS_MAX: usize = 100;
 /// Events of one request.
 pub const EVENTS_MAX: usize = 1000;
+/// Requests of one batch.
+pub const BATCH_LISTS_MAX: usize = 1000;
+/// Items of all lists of one batch.
+pub const BATCH_LIST_ITEMS_MAX: u32 = 50_000;
+/// Days of one report.
+pub const REPORT_DAYS_MAX: u32 = 400;
 /// Bytes of a request body.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// Bytes of an upload of items.

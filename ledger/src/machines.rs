@@ -1,4 +1,4 @@
-//! A domain's statements about its machines: drained and removed nodes, admitted keys, revoked certificates.
+//! A domain's statements about its machines: drained and removed nodes, admitted keys, revoked certificates, server keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,6 +6,7 @@ use bailiwick_core::ids::{DomainId, NodeId, NodeName, UnixMillis};
 use bailiwick_proto::edge::Revocation;
 use bailiwick_proto::store::machine_change::Change;
 use bailiwick_proto::store::{MachineChange, NamedKey};
+use bailiwick_proto::v1::ServerKey;
 
 use crate::ledger::StatementOrigin;
 use crate::refusal::require;
@@ -24,6 +25,8 @@ pub(crate) struct MachineRecords {
     used_invitations: BTreeMap<(DomainId, Vec<u8>), Vec<u8>>,
     /// All issuing keys of each domain, the newest last.
     issuers: BTreeMap<DomainId, Vec<NamedKey>>,
+    /// The server keys of all domains, also the revoked ones.
+    server_keys: Vec<ServerKey>,
 }
 
 fn parse_name(domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
@@ -72,7 +75,25 @@ impl Ledger {
                 self.find_node(domain, &new.name)?;
                 self.check_key(domain, &new.key)
             }
+            Change::AddServerKey(new) => self.check_server_key(domain, new),
+            Change::RevokeServerKey(name) => {
+                let named = || self.list_server_keys(domain).filter(|key| key.name == *name);
+                let words =
+                    format!("domain {domain} has no such key; `bailiwick key list` shows them");
+                require(named().next().is_some(), conflict(words))?;
+                require(named().any(|key| !key.is_revoked), stated)
+            }
         }
+    }
+
+    fn check_server_key(&self, domain: &DomainId, new: &ServerKey) -> Result<(), LedgerRefusal> {
+        let NodeId { name, .. } = parse_name(domain, &new.name)?;
+        let own = || self.list_server_keys(domain);
+        require(own().all(|key| key.hash != new.hash), LedgerRefusal::AlreadyStated)?;
+        self.check_key(domain, &new.hash)?;
+        require(new.quota > 0, LedgerRefusal::invalid("quota", "it must be at least 1"))?;
+        let words = format!("domain {domain} has a key {name}; revoke it, or choose another name");
+        require(own().all(|key| key.is_revoked || key.name != new.name), conflict(words))
     }
 
     fn find_node(&self, domain: &DomainId, name: &str) -> Result<NodeId, LedgerRefusal> {
@@ -101,6 +122,7 @@ impl Ledger {
         origin: &StatementOrigin,
         change: MachineChange,
     ) -> Option<()> {
+        let signer = self.domain_key(&origin.domain)?;
         let (domain, records) = (&origin.domain, &mut self.machines);
         let node = |name: &str| parse_name(domain, name).ok();
         let revoked =
@@ -140,8 +162,31 @@ impl Ledger {
             Change::AppointIssuer(new) => {
                 records.issuers.entry(domain.clone()).or_default().push(new)
             }
+            Change::AddServerKey(new) => records.server_keys.push(ServerKey {
+                domain: domain.to_string(),
+                signer: signer.0.to_vec(),
+                created_ms: origin.at.0,
+                is_revoked: false,
+                ..new
+            }),
+            Change::RevokeServerKey(name) => {
+                for key in &mut records.server_keys {
+                    key.is_revoked |= key.domain == domain.as_str() && key.name == name;
+                }
+            }
         }
         Some(())
+    }
+
+    /// Returns the server keys of all domains, also the revoked ones.
+    #[must_use]
+    pub fn server_keys(&self) -> &[ServerKey] {
+        &self.machines.server_keys
+    }
+
+    /// Returns those of one domain.
+    pub fn list_server_keys(&self, domain: &DomainId) -> impl Iterator<Item = &ServerKey> {
+        self.server_keys().iter().filter(move |key| key.domain == domain.as_str())
     }
 
     /// Returns whether an operator has drained a node.

@@ -87,6 +87,12 @@ impl PolicyResolver {
         }
     }
 
+    /// Returns the ledger as this node has it.
+    #[must_use]
+    pub fn read_ledger(&self) -> Arc<bailiwick_ledger::Ledger> {
+        Arc::clone(&self.control.view().ledger)
+    }
+
     /// Returns the domain whose staff may change the law of a place.
     #[must_use]
     pub fn find_owner(&self, place: &Jurisdiction) -> Option<DomainId> {

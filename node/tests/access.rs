@@ -175,8 +175,10 @@ async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
     let tasks = TaskSupervisor::new();
     let node = start_node(root.path(), settings, &tasks).await;
     let routes = node.services().build_routes().into_axum_router();
-    // Routers answer for packs themselves. The probe is for routers, which have certificates.
-    let is_served = |method: &str| !method.starts_with("Policies/") && method != "Probe/Echo";
+    // Routers answer for packs and edges themselves. The probe is for routers, which have certificates.
+    let is_served = |method: &str| {
+        !method.starts_with("Policies/") && !["Probe/Echo", "Edges/List"].contains(&method)
+    };
     let mut calls = Vec::new();
     for (method, rule) in ACCESS_RULES.into_iter().filter(|(method, _)| is_served(method)) {
         let releases = [

@@ -27,8 +27,10 @@ pub(crate) const SHOP_SCRIPT: Asset = embed!("shop.js", "text/javascript");
 pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascript");
 pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
+/// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
+pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
-/// All files that pages load.
+/// All files that the program's own pages load.
 pub const ASSETS: [Asset; 6] =
     [STYLE, LOGO, SHOP_SCRIPT, REFERENCE_SCRIPT, CONSOLE_SCRIPT, SIGNING_SCRIPT];
 

@@ -33,6 +33,7 @@ impl SiteKind {
                 ("/console/suspensions", "Suspensions"),
                 ("/console/keys", "Keys"),
                 ("/console/log", "Log"),
+                ("/console/report", "Report"),
                 ("/console/cluster", "Cluster"),
             ],
             Self::Entrance => &[("/console", "Console")],

@@ -10,5 +10,5 @@ mod layout;
 pub mod reference;
 pub mod shop;
 
-pub use assets::{ASSETS, Asset, SECURITY_HEADERS};
+pub use assets::{ASSETS, Asset, ROW_SCRIPT, SECURITY_HEADERS};
 pub use layout::{SiteKind, render_problem};

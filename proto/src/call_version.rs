@@ -20,8 +20,10 @@ impl CallVersion {
     pub const FOURTH: Self = Self(4);
     /// A request names its row, attributes, candidates and page, and an item has SKUs and typed attributes.
     pub const FIFTH: Self = Self(5);
+    /// A row has an experiment.
+    pub const SIXTH: Self = Self(6);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::FIFTH;
+    pub const NEWEST: Self = Self::SIXTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

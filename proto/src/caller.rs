@@ -51,6 +51,7 @@ mod tests {
             home_unreachable: true,
             request_id: "7f".into(),
             asked_ms: -5,
+            user: None,
         };
         for caller in [Caller { token: None, ..named.clone() }, named] {
             let mut metadata = MetadataMap::new();

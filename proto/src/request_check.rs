@@ -3,7 +3,7 @@
 //! A router applies them before it forwards a request, and the node applies them again. So neither refuses a call that
 //! the other allows.
 
-use bailiwick_core::limits::VECTOR_DIMENSIONS_MAX;
+use bailiwick_core::limits::{REPORT_DAYS_MAX, VECTOR_DIMENSIONS_MAX};
 use prost::Message;
 
 use crate::call_version::CallVersion;
@@ -49,7 +49,16 @@ checked_requests! {
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     DeleteItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     ListItemsRequest: |_| Ok(());
-    Row: |r| validate::validate_row(r).map(drop);
+    RecommendBatchRequest: validate::check_batch_size;
+    CreateTokenRequest: |r| validate::validate_token_request(r).map(drop);
+    MergeRequest: |r| match r.token.is_empty() {
+        true => Err(Failure::invalid_field("token", "token is missing; it is the guest's token")),
+        false => Ok(()),
+    };
+    GetReportRequest: |r| match r.days {
+        None | Some(1..=REPORT_DAYS_MAX) => Ok(()),
+        Some(_) => Err(Failure::invalid_field("days", format!("days must be 1 to {REPORT_DAYS_MAX}"))),
+    };
     GetRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     DeleteRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     ListRowsRequest: |_| Ok(());
@@ -89,6 +98,16 @@ impl CheckedRequest for v1::RecommendRequest {
             "" | "feed" => CallVersion::FIRST,
             _ => CallVersion::THIRD,
         }
+    }
+}
+
+impl CheckedRequest for v1::Row {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_row(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        if self.experiment.is_some() { CallVersion::SIXTH } else { CallVersion::FIRST }
     }
 }
 

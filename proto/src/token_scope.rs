@@ -26,11 +26,13 @@ pub enum TokenScope {
     PolicyApprove,
     /// Operating the cluster.
     ClusterAdmin,
+    /// Reading the report of lists and experiments.
+    ReportsRead,
 }
 
 impl TokenScope {
     /// All scopes.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Recommend,
         Self::Events,
         Self::Person,
@@ -41,14 +43,22 @@ impl TokenScope {
         Self::PolicyWrite,
         Self::PolicyApprove,
         Self::ClusterAdmin,
+        Self::ReportsRead,
     ];
+
+    /// The scopes that users have for themselves. A token that a server key mints has no others.
+    pub const OF_USERS: [Self; 3] = [Self::Recommend, Self::Events, Self::Person];
 
     /// Returns whether the scope is for those who run a domain or write its law.
     #[must_use]
     pub fn is_for_staff(self) -> bool {
         matches!(
             self,
-            Self::PolicyRead | Self::PolicyWrite | Self::PolicyApprove | Self::ClusterAdmin
+            Self::PolicyRead
+                | Self::PolicyWrite
+                | Self::PolicyApprove
+                | Self::ClusterAdmin
+                | Self::ReportsRead
         )
     }
 
@@ -66,6 +76,7 @@ impl TokenScope {
             Self::PolicyWrite => "policy:write",
             Self::PolicyApprove => "policy:approve",
             Self::ClusterAdmin => "cluster:admin",
+            Self::ReportsRead => "reports:read",
         }
     }
 }

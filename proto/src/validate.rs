@@ -16,6 +16,7 @@ use bailiwick_core::policy::{
 use crate::failure::Failure;
 use crate::v1;
 
+mod backend;
 mod event;
 mod event_json;
 mod event_kind;
@@ -27,9 +28,10 @@ mod row;
 mod text;
 mod time;
 
+pub use backend::{check_batch_size, count_asked_items, validate_token_request};
 pub use event::{
-    CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, UndoTarget, validate_events,
-    validate_import_row,
+    CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, UndoTarget, check_guest_events,
+    validate_events, validate_import_row,
 };
 pub use event_json::JsonEvents;
 pub use event_kind::{EventKind, EventKindSet};
@@ -37,7 +39,9 @@ pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};
 pub use json::read_json;
 pub use patch::{PatchRecord, validate_patch};
-pub use row::{NamedRow, RowBoost, RowKind, RowPin, RowSchedule, parse_row_name, validate_row};
+pub use row::{
+    NamedRow, RowBoost, RowExperiment, RowKind, RowPin, RowSchedule, parse_row_name, validate_row,
+};
 pub use text::normalize_text;
 
 use text::{validate_label, validate_opaque};
@@ -49,6 +53,8 @@ type ValidationResult<T> = Result<T, Failure>;
 pub struct RecommendQuery {
     /// The row: the name of a [`RowKind`], or one that the operator may have defined.
     pub row: String,
+    /// True once the request has fallen to the control arm of the row's experiment.
+    pub is_control: bool,
     /// The number of items to return, from 1 to [`limits::SLATE_ITEMS_MAX`].
     pub limit: u32,
     /// The items of this session, oldest first.
@@ -127,6 +133,7 @@ pub fn validate_recommend_request(
     Ok(RecommendQuery {
         row: validate_optional(request.row, |text| parse_row_name("row", text))?
             .unwrap_or_else(|| default_row.as_str().to_owned()),
+        is_control: false,
         limit: validate_limit(
             request.limit.or(candidates.as_ref().map(|ids| ids.len().max(1) as u32)),
         )?,

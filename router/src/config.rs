@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_auth::{RawTokens, TokenSettings};
@@ -14,6 +15,7 @@ use bailiwick_core::placement::NodeLocation;
 use bailiwick_net::resolve::resolve_listen_address;
 use bailiwick_proto::address::HostAddress;
 
+pub use crate::admission::address_places::AddressPlaces;
 use crate::config::console::ConsoleConfig;
 use network::IpNetwork;
 
@@ -97,6 +99,8 @@ pub struct RoutingConfig {
     pub edge_urls: BTreeMap<DomainId, String>,
     /// The peers whose `X-Client-Jurisdiction` header is trusted.
     pub trusted_proxies: Vec<IpNetwork>,
+    /// The places of visitors' addresses.
+    pub address_places: Option<Arc<AddressPlaces>>,
     /// The concurrency limits and timeouts.
     pub limits: RouterLimits,
 }
@@ -262,6 +266,9 @@ impl TryFrom<RawConfig> for RouterConfig {
         let networks = raw.trusted_proxies.iter();
         let trusted_proxies =
             networks.filter_map(|text| validator.parse_field("trusted_proxies", text)).collect();
+        let address_places = raw.mmdb.map(AddressPlaces::open).and_then(|opened| {
+            opened.map_err(|problem| validator.require("mmdb", false, &problem)).ok().map(Arc::new)
+        });
         let limits = validator.validate_limits(&raw.limits);
         for file in raw.tokens.key_files() {
             validator.validate_file("tokens.jwks", file);
@@ -284,7 +291,14 @@ impl TryFrom<RawConfig> for RouterConfig {
                     tls: raw.tls,
                     tokens,
                     console,
-                    routing: RoutingConfig { location, seeds, edge_urls, trusted_proxies, limits },
+                    routing: RoutingConfig {
+                        location,
+                        seeds,
+                        edge_urls,
+                        trusted_proxies,
+                        address_places,
+                        limits,
+                    },
                 })
             }
             _ => Err(ConfigErrors(validator.0)),

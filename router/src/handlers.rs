@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use bailiwick_auth::TokenScope;
+use bailiwick_auth::{TokenScope, refuse_without_key};
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::Consent;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::failure::Failure;
@@ -14,11 +15,17 @@ use bailiwick_proto::{v1, validate};
 use prost::Message;
 
 use crate::admission::admitted_request::AdmittedRequest;
+use crate::admission::key_quota::check_batch_size;
 use crate::metrics::VariantLabels;
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
 use crate::upstream::calls::unknown_method;
 use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
+
+/// The items of one part of a batch.
+const PART_ITEMS_MAX: u32 = 2000;
+/// A short list counts as this many items, so a part has at most 100 lists.
+const LIST_ITEMS_MIN: u32 = 20;
 
 pub(crate) type HandlerResult<T> = Result<T, Failure>;
 
@@ -43,11 +50,81 @@ impl RouterState {
         if response.home_edge.is_none() {
             response.home_edge.clone_from(&admitted.home_edge);
         }
+        self.count_variant(&response);
+        Ok(response)
+    }
+
+    /// Asks for a batch in parts, each in its turn by the key's quota. So no answer outgrows a message, and the key's
+    /// single requests get their turns in between.
+    pub(crate) async fn recommend_batch(
+        &self,
+        admitted: &AdmittedRequest,
+        batch: v1::RecommendBatchRequest,
+    ) -> HandlerResult<v1::RecommendBatchResponse> {
+        let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
+        batch.check()?;
+        check_batch_size(key, batch.requests.len(), admitted.patience)?;
+        let (mut rest, mut answers) = (batch.requests.into_iter().peekable(), Vec::new());
+        while rest.peek().is_some() {
+            let mut items = 0;
+            let mut fits = |entry: &_| {
+                items += validate::count_asked_items(entry).max(LIST_ITEMS_MIN);
+                items <= PART_ITEMS_MAX
+            };
+            let requests = Vec::from_iter(std::iter::from_fn(|| rest.next_if(&mut fits)));
+            let deadline = admitted.started_at + admitted.patience;
+            self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
+            let part: v1::RecommendBatchResponse =
+                self.forward(admitted, &v1::RecommendBatchRequest { requests }).await?;
+            answers.extend(part.answers);
+        }
+        answers.iter().for_each(|answer| self.count_variant(answer));
+        Ok(v1::RecommendBatchResponse { answers })
+    }
+
+    fn count_variant(&self, response: &v1::RecommendResponse) {
         if let Some(decision) = &response.decision {
             let labels = VariantLabels { variant: decision.variant.clone() };
             self.metrics.variants.get_or_create(&labels).inc();
         }
-        Ok(response)
+    }
+
+    pub(crate) async fn record_events(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &v1::RecordEventsRequest,
+    ) -> HandlerResult<v1::RecordEventsResponse> {
+        if admitted.verified.is_none() && admitted.server_key.is_none() {
+            validate::check_guest_events(&request.events)?;
+        }
+        let response = self.forward(admitted, request).await?;
+        let home_edge = admitted.token.is_none().then(|| self.find_own_edge()).flatten();
+        Ok(v1::RecordEventsResponse { home_edge, ..response })
+    }
+
+    pub(crate) fn find_own_edge(&self) -> Option<String> {
+        self.cluster_view.current().edge_urls.get(&self.local_domain).cloned()
+    }
+
+    pub(crate) fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
+        let (view, place) = (self.cluster_view.current(), &admitted.location);
+        let today = admitted.received_at.utc_date().unwrap_or_default();
+        let nearest =
+            view.resolve_law(place, place, (today, admitted.started_at)).location.domain.clone();
+        let (mut domains, up) = (view.domains_by_latency(), view.reachable_domains());
+        domains.sort_by_key(|domain| {
+            (!up.contains(domain), Some(domain) != nearest.as_ref(), *domain != self.local_domain)
+        });
+        let to_edge = |domain: &DomainId| {
+            let node = view.nodes.iter().find(|node| node.domain() == domain)?;
+            let (region, url) =
+                (node.endpoint.site.region.to_string(), view.edge_urls.get(domain)?.clone());
+            Some(v1::Edge { domain: domain.to_string(), region, url })
+        };
+        v1::ListEdgesResponse {
+            edges: domains.iter().filter_map(to_edge).collect(),
+            location: place.to_string(),
+        }
     }
 
     /// Prefers nodes after release `be7b9ea`. Also returns whether one of that release may have answered.

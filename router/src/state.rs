@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_auth::{TokenVerifier, VerifiedToken, check_access};
+use bailiwick_auth::{KeyMode, TokenVerifier, VerifiedToken, is_server_key};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
@@ -20,16 +20,19 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{BodyKind, Operation, RouteClass};
 use http::request::Parts;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::admission::admitted_request::{self, AdmittedRequest};
+use crate::admission::bearer::VerifiedBearer;
 use crate::admission::client_address::{ClientAddresses, peer_ip};
 use crate::admission::fairness::ClientStanding;
+use crate::admission::key_quota::KeyQuotas;
 use crate::admission::limiter::{AdaptiveLimiter, AdmissionPermit};
 use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
 use crate::metrics::RouterMetrics;
 use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
+use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
 /// The retry delay after a rejection because of overload.
 pub(crate) const OVERLOADED_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -41,6 +44,8 @@ pub(crate) const NO_ROOM: &str = "too many requests are under way";
 const UNREAD_BYTES_MAX: usize = 256 << 20;
 /// One peer may have this many bodies on their way at once, or an eighth of all if that is more.
 const PEER_BODIES_MIN: usize = 64;
+/// A request waits at most this long for the quota of its server key.
+const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The parts of a router, except its ports.
 pub struct RouterParts {
@@ -68,6 +73,7 @@ pub(crate) struct RouterState {
     /// The share of these places that a dominant client may take with requests that have no adaptive limit.
     pub(crate) dominant_permits: Semaphore,
     pub(crate) clients: ClientAddresses,
+    pub(crate) key_quotas: KeyQuotas,
     /// The limit for ranked lists.
     pub(crate) list_limiter: Arc<AdaptiveLimiter>,
     /// The limit for events. They wait for a quorum, so they are slower.
@@ -130,6 +136,7 @@ impl RouterState {
             arriving_bodies: PeerLimit::new(requests_max, peer_bodies_max, clients.clone()),
             unread_bytes: PeerLimit::new(UNREAD_BYTES_MAX, UNREAD_BYTES_MAX / 4, clients.clone()),
             clients,
+            key_quotas: KeyQuotas::default(),
             metrics: RouterMetrics::new(),
             draining: AtomicBool::new(false),
             config: routing,
@@ -142,11 +149,26 @@ impl RouterState {
 
     /// Admits a request by its head alone, before its body is read. The request takes no permit yet, since its client
     /// may be slow to send the body.
-    pub(crate) fn admit_request(
+    pub(crate) async fn admit_request(
         &self,
         operation: Operation,
         head: &Parts,
     ) -> Result<AdmittedRequest, Rejection> {
+        self.tokens.fetch_missing_key(&head.headers).await;
+        let bearer = admitted_request::parse_bearer_token(&head.headers).ok().flatten();
+        // The key may have been created a moment ago.
+        if bearer.is_some_and(|bearer| self.tokens.lacks_server_key(bearer)) {
+            let _ = timeout(LEASE_TIMEOUT, renew_lease(self)).await;
+        }
+        let admitted = self.admit_head(operation, head)?;
+        if let Some((key, _)) = &admitted.server_key {
+            let deadline = admitted.started_at + QUOTA_WAIT_MAX.min(admitted.patience);
+            self.key_quotas.wait_for_turn(key, 1, deadline).await?;
+        }
+        Ok(admitted)
+    }
+
+    fn admit_head(&self, operation: Operation, head: &Parts) -> Result<AdmittedRequest, Rejection> {
         let (headers, peer) = (&head.headers, peer_ip(&head.extensions));
         let standing = head.extensions.get().copied().unwrap_or_default();
         if !self.has_room(operation, standing) {
@@ -157,10 +179,10 @@ impl RouterState {
         }
         let (started_at, received_at) = (Instant::now(), (self.clock)());
         let token = admitted_request::parse_bearer_token(headers)?;
-        let verified = token.map(|token| self.tokens.verify(token, received_at)).transpose();
-        let verified = verified.map_err(Failure::from)?;
-        check_access(operation.access_rule(), verified.as_ref())?;
-        let location = admitted_request::resolve_location(&self.config, headers, peer)?;
+        let has_key = token.is_some_and(is_server_key);
+        let location = admitted_request::resolve_location(&self.config, headers, peer, has_key)?;
+        let VerifiedBearer { verified, server_key } =
+            self.verify_bearer(operation, (token, headers), &location, received_at)?;
         let default = operation.default_timeout(self.config.limits.request_timeout);
         let patience = admitted_request::timeout(headers)?.unwrap_or(default);
         let mut admitted = AdmittedRequest {
@@ -168,6 +190,7 @@ impl RouterState {
             standing,
             token: token.map(Into::into),
             verified: verified.map(Arc::new),
+            server_key,
             location,
             gpc: admitted_request::parse_gpc(headers),
             request_id: admitted_request::generate_request_id(),
@@ -277,7 +300,15 @@ impl RouterState {
         let exists = |domain: &&DomainId| class == RouteClass::List || view.has_domain(domain);
         let home = home.filter(exists);
         admitted.home_edge = home.and_then(|home| view.edge_urls.get(home)).cloned();
-        let up = view.reachable_domains();
+        let mut up = view.reachable_domains();
+        // INVARIANT: a server key never reaches a node or an edge of another domain.
+        if let Some((key, _)) = &admitted.server_key {
+            let has_home = key.mode == KeyMode::ForUser || class == RouteClass::UserData;
+            if let Some(home) = home.filter(|home| has_home && **home != key.domain) {
+                return Err(key.refuse_foreign_user(home).into());
+            }
+            up.retain(|domain| *domain == key.domain);
+        }
         let processors = if admitted.operation.is_local() {
             Vec::new()
         } else {
@@ -286,7 +317,12 @@ impl RouterState {
         let places = RoutingContext {
             local_domain: &self.local_domain,
             home,
-            location: law.location.domain.as_ref().filter(exists),
+            location: law
+                .location
+                .domain
+                .as_ref()
+                .filter(exists)
+                .filter(|_| admitted.server_key.is_none()),
             processors: &processors,
             reachable: &up,
         };

@@ -1,5 +1,6 @@
 //! Tests of the router alone, with real clients and scripted nodes.
 
+mod addresses;
 mod bounds;
 mod config;
 mod connections;

@@ -198,6 +198,11 @@ test("the cluster's page shows where the groups are, and follows a drain without
   await audit(ada, "cluster");
 });
 
+test("the report opens before anything was counted", async () => {
+  await follow(ada, "Report");
+  await audit(ada, "report");
+});
+
 test("the shop leads to the console, people switch and leave, and a link works once", async () => {
   const page = await browser.newPage();
   await page.goto(cluster.shop);

@@ -244,7 +244,7 @@ class Folder(OperatedCluster):
         (backup / "eu").rename(self.folder / "unmounted")
         self.assertIn("is gone or damaged", self.run_program(*now, code=1))
         self.assertIn("waits for the backup", self.run_program("cluster", "compact", code=1))
-        self.run_program(*now, "--anew")
+        self.run_program(*now, "--full")
         self.assertIn("is whole", self.run_program("backup", "verify", "--domain", "eu"))
         self.net.processes.pop("dev").stop()
 

@@ -11,12 +11,15 @@
     reason = "a test fails by panicking, and prints what it measured"
 )]
 
+mod backend;
 mod bad_input;
 mod erasure;
 mod everyday_input;
 mod last_word;
 mod lists;
+mod merge;
 mod policy_model;
+mod report;
 
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};

@@ -114,11 +114,11 @@ pub(super) struct InitArgs {
     /// The cluster's name.
     #[arg(long)]
     pub(super) cluster: ClusterName,
-    /// The address of the OpenID provider whose tokens count.
+    /// The address of the OpenID provider whose tokens count. Without one, backends use `bailiwick key`.
     #[arg(long)]
-    pub(super) issuer: String,
+    pub(super) issuer: Option<String>,
     /// A file with the issuer's public keys, if they can't be fetched. Invitations carry it.
-    #[arg(long)]
+    #[arg(long, requires = "issuer")]
     pub(super) jwks: Option<PathBuf>,
     /// The scopes that the issuer may grant. Add those of staff only if the provider gives them to staff alone.
     #[arg(long, value_delimiter = ',', default_value = "recommend,events,person,guardian")]

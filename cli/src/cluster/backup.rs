@@ -26,7 +26,7 @@ enum BackupCommand {
     Now {
         /// Begin again where the backup is gone or damaged, and copy all models and decisions again.
         #[arg(long)]
-        anew: bool,
+        full: bool,
     },
     /// Show the snapshots in the backup, and how far it reaches.
     List(OfflineArgs),
@@ -93,8 +93,8 @@ fn load_config(path: &Path) -> Result<NodeConfig, OperationError> {
 impl BackupArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
         let (order, config) = match self.command {
-            BackupCommand::Now { anew: false } => (BackupOrder::Now, None),
-            BackupCommand::Now { anew: true } => (BackupOrder::Anew, None),
+            BackupCommand::Now { full: false } => (BackupOrder::Now, None),
+            BackupCommand::Now { full: true } => (BackupOrder::Full, None),
             BackupCommand::List(offline) => (BackupOrder::List, offline.config),
             BackupCommand::Verify(offline) => (BackupOrder::Verify, offline.config),
         };
@@ -119,7 +119,7 @@ impl OperatorSession {
     async fn order_backup(&self, order: BackupOrder) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         print_line(format_args!("Domain {}", self.domain()));
-        let writes = matches!(order, BackupOrder::Now | BackupOrder::Anew);
+        let writes = matches!(order, BackupOrder::Now | BackupOrder::Full);
         if writes {
             self.apply_everywhere(&survey, &Action::Backup(order.into())).await?;
         }

@@ -53,6 +53,11 @@ impl AccessArgs {
         if each.is_empty() { vec![self.clone()] } else { each }
     }
 
+    /// Names the first domain of a development cluster, if none is named.
+    pub(super) fn with_dev_domain(self) -> Self {
+        if self.find_dir() == self.dir { self } else { self.with_any_domain() }
+    }
+
     /// Names the folder's first domain if none is named. Any domain's nodes report on the whole cluster.
     pub(super) fn with_any_domain(self) -> Self {
         self.for_each_domain().into_iter().next().unwrap_or(self)

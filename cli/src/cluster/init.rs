@@ -10,12 +10,14 @@ use crate::setup::{JWKS_FILE, OperationError, print_line};
 impl InitArgs {
     fn format_settings(&self) -> String {
         let edge = self.edge.as_deref().map(|url| format!("edge = {}\n", toml::Value::from(url)));
+        let scopes = toml::Value::from(self.scopes.clone());
+        let provider = self.issuer.as_deref().map(toml::Value::from);
+        let provider = provider.map(|issuer| format!("issuer = {issuer}\nscopes = {scopes}\n"));
         format!(
             "# Each invitation carries these settings. A node takes all of them, a router the table [tokens].\n\
-             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\nissuer = {}\nscopes = {}\n",
+             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\n{}",
             edge.unwrap_or_default(),
-            toml::Value::from(self.issuer.as_str()),
-            toml::Value::from(self.scopes.clone())
+            provider.unwrap_or_default(),
         )
     }
 

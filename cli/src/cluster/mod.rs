@@ -14,6 +14,7 @@ mod members;
 mod recover;
 mod revoke;
 mod roster;
+mod server_keys;
 mod session;
 mod status;
 mod survey;
@@ -21,6 +22,7 @@ mod survey;
 use self::args::ClusterCommand;
 pub(crate) use self::args::{ClusterArgs, StatusArgs};
 pub(crate) use self::backup::{BackupArgs, RestoreArgs, restore_invited};
+pub(crate) use self::server_keys::KeyArgs;
 use self::session::OperatorSession;
 use crate::setup::{OperationError, print_line};
 

@@ -39,6 +39,12 @@ impl DomainSigner {
         DomainStatement { signature: self.key.sign(&statement_message(&unsigned)), ..unsigned }
     }
 
+    /// Signs the header and claims of a JWT. They begin with `ey`, as no other signed text does.
+    #[must_use]
+    pub fn sign_token(&self, input: &str) -> Vec<u8> {
+        self.key.sign(input.as_bytes())
+    }
+
     /// Appends a proof to an encoded command. Releases that know no proofs skip it.
     #[must_use]
     pub fn add_proof(&self, group: &GroupId, mut command: Vec<u8>, allowed_by: &str) -> Vec<u8> {

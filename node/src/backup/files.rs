@@ -19,26 +19,26 @@ impl BackupStore {
         &self,
         data_dir: Option<&PathBuf>,
         now: UnixMillis,
-        is_anew: bool,
+        is_full: bool,
     ) -> Result<(), BackupError> {
         let Some(data_dir) = data_dir else { return self.open_mirror(MODELS_DIR).await.map(drop) };
         let mut files = list_files(&data_dir.join(MODELS_DIR)).map_err(BackupError::other)?;
         files.retain(|name, _| name.ends_with(".model") || name.ends_with(".card"));
-        self.mirror(MODELS_DIR, files, now, is_anew).await
+        self.copy_folder(MODELS_DIR, files, now, is_full).await
     }
 
     pub(super) async fn copy_decisions(
         &self,
         data_dir: &Path,
         now: UnixMillis,
-        is_anew: bool,
+        is_full: bool,
     ) -> Result<(), BackupError> {
         for (log, dir) in list_logs(&data_dir.join(DECISIONS_DIR)).map_err(BackupError::other)? {
-            self.mirror(
+            self.copy_folder(
                 &format!("{DECISIONS_DIR}/{log}"),
                 list_files(&dir).map_err(BackupError::other)?,
                 now,
-                is_anew,
+                is_full,
             )
             .await?;
         }
@@ -76,12 +76,12 @@ impl BackupStore {
         }
     }
 
-    async fn mirror(
+    async fn copy_folder(
         &self,
         folder: &str,
         files: BTreeMap<String, PathBuf>,
         now: UnixMillis,
-        is_anew: bool,
+        is_full: bool,
     ) -> Result<(), BackupError> {
         let mut mirrored = BackupManifest { at_ms: now.0, ..BackupManifest::default() };
         let known = self.open_mirror(folder).await?;
@@ -92,7 +92,7 @@ impl BackupStore {
             else {
                 continue;
             };
-            let copied = known.files.get(&name).copied().filter(|_| !is_anew);
+            let copied = known.files.get(&name).copied().filter(|_| !is_full);
             if copied != Some(length) {
                 self.put_file(
                     &format!("{folder}/{name}"),

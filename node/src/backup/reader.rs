@@ -161,7 +161,7 @@ impl BackupReader {
             faults.truncate(SHOWN_FAULTS_MAX);
             let faults = faults.join("\n");
             return Err(BackupError::other(format!(
-                "{faults}\nPut that back, or run `bailiwick backup now --anew`. A damaged chain is named until it expires."
+                "{faults}\nPut that back, or run `bailiwick backup now --full`. A damaged chain is named until it expires."
             )));
         }
         Ok(format!(

@@ -48,7 +48,7 @@ pub(crate) enum BackupRound {
     /// An operator wants a new chain of each group.
     Now,
     /// The same, but it replaces lost manifests, and copies all files again.
-    Anew,
+    Full,
 }
 
 fn list_members(state: &AppliedState) -> impl Iterator<Item = u64> {
@@ -179,8 +179,8 @@ impl BackupWriter {
     }
 
     async fn copy_files(&self, round: BackupRound) -> Result<(), BackupError> {
-        let (data_dir, is_anew) = (&self.parts.machine.config.data_dir, round == BackupRound::Anew);
-        self.store.copy_decisions(data_dir, self.now(), is_anew).await?;
+        let (data_dir, is_full) = (&self.parts.machine.config.data_dir, round == BackupRound::Full);
+        self.store.copy_decisions(data_dir, self.now(), is_full).await?;
         // The mirror of an empty domain must not delete the models of the one that it should have been restored from.
         let is_own = self
             .parts
@@ -189,7 +189,7 @@ impl BackupWriter {
             .last_backup(self.parts.groups.iter().map(|group| group.id()))
             .is_some();
         let is_writer = is_own && self.parts.learning.leads_domain();
-        self.store.copy_models(is_writer.then_some(data_dir), self.now(), is_anew).await
+        self.store.copy_models(is_writer.then_some(data_dir), self.now(), is_full).await
     }
 
     fn is_writer_of(&self, group: &RaftGroup) -> bool {
@@ -219,12 +219,12 @@ impl BackupWriter {
                 })
                 .await
             }
-            Ok(None) | Err(BackupError::Damaged { .. }) if round == BackupRound::Anew => {
+            Ok(None) | Err(BackupError::Damaged { .. }) if round == BackupRound::Full => {
                 Ok(BackupManifest::default())
             }
             Ok(None) if !was_seen => Ok(BackupManifest::default()),
             Ok(None) | Err(BackupError::Damaged { .. }) => Err(BackupError::other(format!(
-                "the backup of {name} in {place} is gone or damaged: put it back, or run `bailiwick backup now --anew`"
+                "the backup of {name} in {place} is gone or damaged: put it back, or run `bailiwick backup now --full`"
             ))),
             Err(error) => Err(error),
         }
@@ -250,7 +250,7 @@ impl BackupWriter {
             self.extend(
                 group,
                 &mut manifest,
-                matches!(round, BackupRound::Now | BackupRound::Anew),
+                matches!(round, BackupRound::Now | BackupRound::Full),
             )
             .await?;
             self.expire_chains(group, &mut manifest).await?;

@@ -8,8 +8,11 @@ use bailiwick_core::policy::{LimitKind, PackFile};
 use bailiwick_ledger::{DraftChange, StaffAction, StaffStatement};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
+use bailiwick_proto::store::machine_change::Change;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{ControlCommand, DomainStatement, RegisterNode, StatementBody};
+use bailiwick_proto::store::{
+    ControlCommand, DomainStatement, MachineChange, RegisterNode, StatementBody,
+};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
@@ -102,6 +105,9 @@ pub(super) fn find_later_version(
         Content::Node(node) => {
             return NodeRecord::from_proto(&node)?.has_host_name().then_some(machines);
         }
+        Content::Machine(MachineChange {
+            change: Some(Change::AddServerKey(_) | Change::RevokeServerKey(_)),
+        }) => return Some((LogVersion::ELEVENTH, "server keys")),
         Content::Machine(_) => return Some(machines),
         Content::PackFile(pack) => pack.source,
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
@@ -137,7 +143,7 @@ fn pack_domain(source: &str) -> Option<DomainId> {
 #[cfg(test)]
 mod tests {
     use bailiwick_proto::store::circle_command::Action;
-    use bailiwick_proto::store::{CircleCommand, ClaimRun, MachineChange};
+    use bailiwick_proto::store::{CircleCommand, ClaimRun};
 
     use super::*;
 
@@ -153,7 +159,7 @@ mod tests {
             action: Some(Action::Claim(ClaimRun::default())),
             ..Default::default()
         };
-        let drain = Some(bailiwick_proto::store::machine_change::Change::Drain("a".into()));
+        let drain = Some(Change::Drain("a".into()));
         let body = StatementBody {
             content: Some(Content::Machine(MachineChange { change: drain })),
             at_ms: 0,

@@ -23,6 +23,7 @@
 mod batch;
 pub mod chain;
 pub(crate) mod folder;
+mod log_id;
 mod replay;
 mod search;
 mod writer;
@@ -43,6 +44,7 @@ pub use self::replay::record_to_input;
 pub(crate) use self::search::{FOUND_RECORDS_MAX, find_decisions};
 pub use self::writer::{DecisionLogWriter, PendingRecord};
 use bailiwick_raft::store::blocking::BlockingExecutor;
+pub use log_id::LogIdKey;
 
 /// The version of records.
 pub const FORMAT: u32 = 1;

@@ -72,6 +72,16 @@ impl OperatorService {
             Action::Remove(name) => self.state_change(Change::Remove(name)).await,
             Action::RevokeName(name) => self.state_change(Change::RevokeName(name)).await,
             Action::RevokeKey(key) => self.state_change(Change::RevokeKey(key)).await,
+            Action::AddServerKey(mut key) => {
+                self.cluster
+                    .machine
+                    .config
+                    .tokens
+                    .complete_server_key(&mut key)
+                    .map_err(to_failure)?;
+                self.state_change(Change::AddServerKey(key)).await
+            }
+            Action::RevokeServerKey(name) => self.state_change(Change::RevokeServerKey(name)).await,
             Action::InstallIssuer(issuer) => self.install_issuer(&issuer).await,
             Action::AddEpoch(key) => self.add_epoch(&key).await,
             Action::TrustDomain(domain) => self.trust_domain(domain),
@@ -185,6 +195,7 @@ impl OperatorService {
                 .filter(|it| it.domain == domain.as_str())
                 .cloned()
                 .collect(),
+            server_keys: view.ledger.list_server_keys(domain).cloned().collect(),
             newest_log_version: LogVersion::NEWEST.number(),
             is_ready: self.cluster.unready_reasons().is_empty(),
         }
@@ -222,6 +233,8 @@ fn describe_action(action: &Action) -> String {
         Action::Remove(name) => format!("remove {name:?}"),
         Action::RevokeName(name) => format!("revoke {name:?}"),
         Action::RevokeKey(_) => "revoke a key".into(),
+        Action::AddServerKey(key) => format!("add the server key {:?}", key.name),
+        Action::RevokeServerKey(name) => format!("revoke the server key {name:?}"),
         Action::InstallIssuer(_) => "install an issuing key".into(),
         Action::AddEpoch(new) => format!("add epoch {}", new.epoch),
         Action::TrustDomain(new) => format!("trust {:?}", new.domain),

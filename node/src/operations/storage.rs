@@ -32,7 +32,7 @@ impl OperatorService {
             BackupOrder::List => backup.reader().describe().await?,
             BackupOrder::Verify => vec![backup.reader().verify().await?],
             BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(|()| Vec::new())?,
-            BackupOrder::Anew => backup.copy_all(BackupRound::Anew).await.map(|()| Vec::new())?,
+            BackupOrder::Full => backup.copy_all(BackupRound::Full).await.map(|()| Vec::new())?,
         })
     }
 }

@@ -32,8 +32,7 @@ pub fn check_against_catalog(
             format!("row is `{}`, allowed: {allowed}, or a name from PUT /v1/rows", query.row);
         return Err(Failure::invalid_field("row", words));
     };
-    let needs_item = matches!(row.kind, RowKind::Similar | RowKind::Together | RowKind::Related);
-    if needs_item && query.item.is_none() && query.items.is_empty() {
+    if row.kind.needs_item() && query.item.is_none() && query.items.is_empty() {
         let words = format!("the row `{}` needs context.item", query.row);
         return Err(Failure::invalid_field("context.item", words));
     }

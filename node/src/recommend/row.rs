@@ -27,14 +27,18 @@ pub(super) struct RequestedRow<'a> {
     pub(super) boosts: Vec<&'a RowBoost>,
 }
 
-/// Returns the definition of the row that a query names.
+/// Returns the definition of the row that a query names, for the query's arm.
 pub(super) fn find_definition<'a>(
     query: &RecommendQuery,
     catalog: &'a CatalogView<'_>,
 ) -> Option<Cow<'a, NamedRow>> {
     let built_in =
         query.row.parse().map(|kind| Cow::Owned(NamedRow { kind, ..NamedRow::default() }));
-    built_in.ok().or_else(|| catalog.named_rows().get(&query.row).map(Cow::Borrowed))
+    built_in.ok().or_else(|| {
+        let row = catalog.named_rows().get(&query.row)?;
+        let experiment = row.experiment.as_ref().filter(|_| query.is_control);
+        Some(Cow::Borrowed(experiment.map_or(row, |experiment| &experiment.control)))
+    })
 }
 
 /// Returns the signal that leads a row. `new` needs none, and the variant's name says what leads `for_you`.

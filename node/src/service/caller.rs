@@ -1,6 +1,6 @@
 //! The caller of a request, with the token verified on this node.
 
-use bailiwick_auth::{TokenScope, VerifiedToken, check_access};
+use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
@@ -15,11 +15,18 @@ use crate::crypto::{DEFAULT_TENANT, UserDigest};
 use crate::users::StoredRequestFacts;
 
 /// A caller whose token, if there is one, was verified here.
+#[derive(Clone)]
 pub(super) struct VerifiedCaller {
     /// `None` for an anonymous caller.
     pub(super) verified: Option<VerifiedToken>,
     /// The token itself, to be shown to the user's home.
     pub(super) token: Option<String>,
+    /// The server key that came instead of a token. It never leaves this node.
+    pub(super) server_key: Option<String>,
+    /// The kind of service of the calling app; `None` without a token or a key.
+    pub(super) service: Option<Service>,
+    /// False if no app would keep a consent receipt.
+    pub(super) wants_receipt: bool,
     /// The place of the request, as the router says. It can only make the answer stricter or move it, since the
     /// home's law applies as well.
     pub(super) location: Jurisdiction,
@@ -56,7 +63,7 @@ impl VerifiedCaller {
 
     /// The user and the app that a consent receipt of this caller must name.
     pub(super) fn receipt_subject(&self) -> Option<(UserDigest, &str)> {
-        let verified = self.verified.as_ref()?;
+        let verified = self.verified.as_ref().filter(|_| self.wants_receipt)?;
         let digest =
             UserDigest::from_identity(DEFAULT_TENANT, &verified.issuer, verified.user_subject());
         Some((digest, &verified.app.azp))
@@ -64,7 +71,7 @@ impl VerifiedCaller {
 
     /// The kind of service of the calling app, or `anonymous` without a token.
     pub(super) fn service_or(&self, anonymous: Service) -> Service {
-        self.verified.as_ref().map_or(anonymous, |verified| verified.app.service)
+        self.service.unwrap_or(anonymous)
     }
 
     /// Returns the facts that a decision reads, apart from the user's choices.
@@ -97,7 +104,10 @@ impl VerifiedCaller {
     /// # Errors
     /// A failure of kind `unauthenticated` without a token.
     pub(super) fn require_token(&self) -> Result<&VerifiedToken, Failure> {
-        let missing = || Failure::new(ErrorKind::Unauthenticated, "a bearer token is needed");
+        let missing = || match self.server_key {
+            Some(_) => Failure::invalid_field("x-user", "x-user is missing; it names the user"),
+            None => Failure::new(ErrorKind::Unauthenticated, "a bearer token is needed"),
+        };
         self.verified.as_ref().ok_or_else(missing)
     }
 
@@ -131,12 +141,31 @@ impl ServiceContext {
         method: &str,
         request: Request<T>,
     ) -> Result<(VerifiedCaller, T), Failure> {
-        let caller = self.verify_caller(read_caller(request.metadata())?)?;
+        let mut caller = self.verify_caller(read_caller(request.metadata())?)?;
         let rule = AccessRule::of_method(method);
         check_access(rule, caller.verified.as_ref())?;
         if matches!(rule, AccessRule::Scoped(scopes) if scopes.iter().all(|scope| scope.is_for_staff()))
         {
             self.require_own_staff(caller.require_token()?)?;
+        }
+        let is_personal = method.starts_with("Person/");
+        let key = caller.verified.as_ref().and_then(|token| token.server_key.as_ref());
+        match key.map(|key| key.mode) {
+            Some(KeyMode::Alone)
+                if is_personal
+                    || method == "Tokens/Create"
+                    || matches!(rule, AccessRule::Open(_)) =>
+            {
+                caller.verified = None;
+            }
+            // An erasure or a move shows other domains a token.
+            Some(KeyMode::ForUser) if is_personal => {
+                caller.token = Some(self.mint_token(caller.require_token()?));
+            }
+            _ => {}
+        }
+        if is_personal {
+            caller.require_token()?;
         }
         Ok((caller, request.into_inner()))
     }
@@ -158,11 +187,26 @@ impl ServiceContext {
     fn verify_caller(&self, caller: edge::Caller) -> Result<VerifiedCaller, Failure> {
         let location = Jurisdiction::new(caller.location)
             .map_err(|error| Failure::invalid_field("caller.location", error.to_string()))?;
-        let verified =
-            caller.token.as_deref().map(|token| self.token_verifier.verify(token, self.now()));
+        let mut token = caller.token;
+        let server_key = token.take_if(|bearer| is_server_key(bearer));
+        let verified = match &server_key {
+            Some(key) => {
+                let user = caller.user.unwrap_or_default();
+                Some(self.verify_server_key(
+                    key,
+                    &user,
+                    &location,
+                    bailiwick_auth::claim_to_header,
+                )?)
+            }
+            None => token.as_deref().map(|token| self.verify_token(token)).transpose()?,
+        };
         Ok(VerifiedCaller {
-            verified: verified.transpose()?,
-            token: caller.token,
+            service: verified.as_ref().map(|verified| verified.app.service),
+            wants_receipt: true,
+            verified,
+            token,
+            server_key,
             location,
             gpc: if caller.gpc { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
             home_unreachable: caller.home_unreachable,
@@ -176,8 +220,11 @@ impl ServiceContext {
 
     /// Returns a caller for a token alone. Its location is the user's home.
     pub(super) fn caller_from_token(&self, token: &str) -> Result<VerifiedCaller, Failure> {
-        let verified = self.token_verifier.verify(token, self.now())?;
+        let verified = self.verify_token(token)?;
         Ok(VerifiedCaller {
+            service: Some(verified.app.service),
+            server_key: None,
+            wants_receipt: true,
             location: verified.home.clone(),
             verified: Some(verified),
             token: Some(token.to_owned()),

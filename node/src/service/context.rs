@@ -8,12 +8,13 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::{ApplicableLaw, Service};
+use bailiwick_ledger::DomainSigner;
 use bailiwick_net::ProcessIdentity;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
 use crate::crypto::EntropySource;
-use crate::decision_log::DecisionLog;
+use crate::decision_log::{DecisionLog, LogIdKey};
 use crate::environment::Clock;
 use crate::policy::PolicyResolver;
 
@@ -58,6 +59,10 @@ pub struct ServiceContext {
     pub policy: Arc<PolicyResolver>,
     /// The issuers whose tokens count.
     pub token_verifier: TokenVerifier,
+    /// Signs the tokens that server keys mint.
+    pub signer: Arc<DomainSigner>,
+    /// Seals the labels of lists into their `log_id`.
+    pub log_id_key: LogIdKey,
     /// The kind of service that a request without a token counts as.
     pub anonymous_service: Service,
     /// The log of decisions.

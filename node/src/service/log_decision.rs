@@ -3,9 +3,8 @@
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{Decision, GlobalPrivacyControl, HomeStatus, LimitKind, RequestFacts};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem, ListLabel};
+use prost::Message as _;
 
 use super::UserAccess;
 use super::caller::VerifiedCaller;
@@ -13,23 +12,50 @@ use crate::crypto::UserKey;
 use crate::decision_log::{self, PendingRecord};
 use crate::users::read::read_decision_subjects;
 
+/// The user, the places and the name of what was decided.
+struct DecisionSubject<'a> {
+    operation: &'a str,
+    row_key: Option<UserKey>,
+    home: &'a Jurisdiction,
+    location: &'a Jurisdiction,
+}
+
 impl UserAccess {
-    /// Logs a decision and returns the id that the answer names.
-    pub(super) fn log_decision(
+    /// Only the log at the user's home names the user.
+    fn find_row_key(&self, caller: &VerifiedCaller, decision: &Decision) -> Option<UserKey> {
+        let at_home = decision.home_domain.as_ref() == Some(self.context.domain());
+        let (issuer, subject) = caller.user_identity().filter(|_| at_home)?;
+        Some(self.shards.user_key(issuer, subject))
+    }
+
+    /// Logs the decision about a list. Also returns the `log_id` that the answer names.
+    pub(super) fn log_list(
         &self,
-        operation: &str,
         caller: &VerifiedCaller,
         facts: &RequestFacts,
         decision: &Decision,
-    ) -> Result<LogId, Failure> {
-        let at_home = decision.home_domain.as_ref() == Some(self.context.domain());
-        // Only the log at the user's home names the user.
-        let identity = caller.user_identity().filter(|_| at_home);
-        let row_key = identity.map(|(issuer, subject)| self.shards.user_key(issuer, subject));
+        (nonce, label): ([u8; 8], &ListLabel),
+    ) -> Result<(LogId, String), Failure> {
+        let (key, label) = (&self.context.log_id_key, label.encode_to_vec());
+        let id = key.derive_id(nonce, &label);
+        let (text, row_key) = (key.format_id(&id, &label), self.find_row_key(caller, decision));
+        let (home, location) = (caller.home(), &caller.location);
+        let subject = DecisionSubject { operation: "recommend", row_key, home, location };
+        Ok((self.write_decision(subject, facts, decision, (id, label))?, text))
+    }
+
+    /// Logs the decision about the caller's events.
+    pub(super) fn log_events(
+        &self,
+        caller: &VerifiedCaller,
+        facts: &RequestFacts,
+        decision: &Decision,
+    ) -> Result<(), Failure> {
+        let places = (caller.home(), &caller.location);
         self.log_user_decision(
-            operation,
-            row_key,
-            (caller.home(), &caller.location),
+            "events",
+            self.find_row_key(caller, decision),
+            places,
             facts,
             decision,
         )
@@ -43,11 +69,22 @@ impl UserAccess {
         (home, location): (&Jurisdiction, &Jurisdiction),
         facts: &RequestFacts,
         decision: &Decision,
-    ) -> Result<LogId, Failure> {
-        let mut log_id =
-            LogId { id: [0; 16], log_days: decision.policy.limits.get(LimitKind::LogDays) };
-        let drawn = self.context.entropy.fill(&mut log_id.id);
+    ) -> Result<(), Failure> {
+        let mut id = [0; 16];
+        let drawn = self.context.entropy.fill(&mut id);
         drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+        let subject = DecisionSubject { operation, row_key, home, location };
+        self.write_decision(subject, facts, decision, (id, Vec::new())).map(drop)
+    }
+
+    fn write_decision(
+        &self,
+        DecisionSubject { operation, row_key, home, location }: DecisionSubject<'_>,
+        facts: &RequestFacts,
+        decision: &Decision,
+        (id, label): ([u8; 16], Vec<u8>),
+    ) -> Result<LogId, Failure> {
+        let log_id = LogId { id, log_days: decision.policy.limits.get(LimitKind::LogDays) };
         let record = DecisionRecord {
             format: decision_log::FORMAT,
             at_ms: self.context.now().0,
@@ -72,12 +109,13 @@ impl UserAccess {
             event_store: decision.event_placement.to_string(),
             reason_codes: decision.reasons.iter().map(|reason| reason.to_string()).collect(),
             explored: Vec::new(),
+            label,
         };
         self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })?;
         Ok(log_id)
     }
 
-    /// A user whose key can't be read is still served by context, and the record names nobody.
+    /// A user whose key can't be read is still served by context, and the record names no user.
     fn find_subject(&self, user: &UserKey) -> Option<Vec<u8>> {
         let shard = self.shards.shard_of(user).ok()?;
         Some(read_decision_subjects(shard.group.reader(), &shard.cipher, user).ok()?.current.into())
@@ -98,18 +136,12 @@ impl UserAccess {
     }
 }
 
-/// The random id by which an answer names its decision.
+/// The id of a decision in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LogId {
     id: [u8; 16],
     /// The days that the decision is kept.
     log_days: u32,
-}
-
-impl std::fmt::Display for LogId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&URL_SAFE_NO_PAD.encode(self.id))
-    }
 }
 
 /// Returns the record of explored items. It names no user: the decision's own record does that where it may.

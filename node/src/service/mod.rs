@@ -5,7 +5,6 @@ mod cluster;
 mod context;
 mod erasure;
 mod events;
-mod exploration_seed;
 mod export;
 mod grpc;
 mod items;
@@ -17,6 +16,8 @@ mod named_rows;
 mod peer_calls;
 mod recommend;
 mod remote_domain;
+mod report;
+mod server_keys;
 mod user;
 mod user_controls;
 

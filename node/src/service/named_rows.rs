@@ -21,6 +21,9 @@ impl Rows for CatalogService {
     async fn put(&self, request: Request<v1::Row>) -> RpcResult<v1::ChangeRowResponse> {
         let (caller, row) = self.context.accept(request)?;
         validate_row(&row)?;
+        if row.experiment.is_some() {
+            self.catalog_group()?.require_log_version(LogVersion::ELEVENTH)?;
+        }
         let definition = Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
         self.change_row(&caller, Change::PutNamedRow(NamedRowRow { format: FORMAT, definition }))
             .await

@@ -86,6 +86,11 @@ impl Person for UserService {
         Ok(Response::new(self.move_user(&caller, &request).await?))
     }
 
+    async fn merge(&self, request: Request<v1::MergeRequest>) -> RpcResult<v1::MergeResponse> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.merge_guest(&caller, &request).await?))
+    }
+
     async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
         let (caller, _) = self.context.accept(request)?;
         Ok(Response::new(self.erasures.erase_user(&caller).await?))
@@ -142,7 +147,7 @@ impl UserService {
         // The receipt below is made here, so this replica must have the change.
         user.shard
             .group
-            .wait_applied(committed.log_index, self.context.time_limits.read_timeout)
+            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
             .await?;
         self.users.note_token_of_change(caller, &user).await;
         Ok(self.consent_to_proto(caller, &user, &consent, Some(committed.log_index)))

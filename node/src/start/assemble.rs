@@ -17,8 +17,8 @@ use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
 use crate::crypto::{DomainSecret, EntropySource, SecretKey};
-use crate::decision_log::DecisionLog;
 use crate::decision_log::folder::DECISIONS_DIR;
+use crate::decision_log::{DecisionLog, LogIdKey};
 use crate::environment::Environment;
 use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
@@ -69,6 +69,7 @@ impl NodeComponents {
             users: users(),
             revisions: revisions(),
             buffer: Arc::clone(&self.event_buffer),
+            unsent_lists: Default::default(),
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
@@ -98,6 +99,7 @@ impl NodeComponents {
                 control: Arc::clone(&self.control),
                 catalog: Arc::clone(&self.catalog),
                 items: Arc::clone(&items),
+                events: Arc::clone(&events),
                 page_key: self.page_key.clone(),
                 popularity_cache: PopularityCache::default(),
                 ranking: config.ranking,
@@ -277,7 +279,8 @@ impl StartContext<'_> {
         let domain = self.identity.domain.clone();
         let unknown = || StartError::UnknownDomain(domain.to_string());
         let group = groups.get(&GroupId::Control).cloned().ok_or_else(unknown)?;
-        let context = Arc::new(self.build_context(&derived, Arc::clone(&group), verifier)?);
+        let context =
+            Arc::new(self.build_context(&derived, Arc::clone(&group), verifier, &keys)?);
         let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&self.signer) });
         let buffer_dir = self.config.data_dir.join("buffer");
         let offload = self.environment.offload;
@@ -323,6 +326,7 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         control_group: Arc<RaftGroup>,
         token_verifier: TokenVerifier,
+        keys: &ServiceKeys<'_>,
     ) -> Result<ServiceContext, StartError> {
         let domain = &self.identity.domain;
         let time_limits = TimeLimits::default();
@@ -335,6 +339,8 @@ impl StartContext<'_> {
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),
             token_verifier,
+            signer: Arc::clone(&self.signer),
+            log_id_key: LogIdKey::new(keys.cluster_key),
             anonymous_service: self.config.anonymous_service,
             decision_log: DecisionLog::open(&decisions_dir, self.tasks, offload)?,
             time_limits,

@@ -24,7 +24,9 @@ use bailiwick_proto::v1::learning_server::LearningServer;
 use bailiwick_proto::v1::person_server::PersonServer;
 use bailiwick_proto::v1::probe_server::ProbeServer;
 use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
+use bailiwick_proto::v1::reports_server::ReportsServer;
 use bailiwick_proto::v1::rows_server::RowsServer;
+use bailiwick_proto::v1::tokens_server::TokensServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
 use tonic::Status;
@@ -84,6 +86,8 @@ impl NodeServices {
         routes
             .add_service(server!(RecommendationsServer, self.recommendations))
             .add_service(server!(EventsServer, self.events))
+            .add_service(server!(ReportsServer, self.events))
+            .add_service(server!(TokensServer, self.users))
             .add_service(server!(ImportsServer, self.imports))
             .add_service(server!(PersonServer, self.users))
             .add_service(server!(ItemsServer, self.items))

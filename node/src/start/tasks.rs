@@ -79,6 +79,7 @@ impl NodeCore {
         );
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));
+        tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_list_tallies());
         tasks.spawn_cancellable("errands", retry_remote_erasures(Arc::clone(&services.erasures)));
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));

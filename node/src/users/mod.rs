@@ -38,3 +38,4 @@ pub use rows::head::RetentionLimits;
 pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
+pub use rows::tally::StoredTally;

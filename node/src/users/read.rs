@@ -4,14 +4,15 @@ mod counts;
 mod erasures;
 mod event_pages;
 mod scan;
+mod tallies;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, FactsRow, InterestsRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow,
-    WrappedKey,
+    self, BlocksRow, FactsRow, InterestsRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
+    TombstoneRow, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -25,6 +26,7 @@ pub use self::erasures::{
 };
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
+pub use self::tallies::read_tallies;
 use super::KnownUser;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
@@ -263,6 +265,34 @@ pub fn read_user(
         profile: rows.head.profile.try_into()?,
     };
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
+}
+
+/// The users that were merged with one user.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MergedUsers {
+    /// The account, if the user is a guest.
+    pub account: Option<UserKey>,
+    /// The guests, if the user is an account.
+    pub guests: Vec<UserKey>,
+}
+
+/// Reads with whom a user was merged.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_merged_users(
+    reader: &StateReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<MergedUsers, UserReadError> {
+    let rows = UserRows::open(reader, cipher, user)?;
+    let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
+    let MergedRow { account, guests, .. } = row.flatten().unwrap_or_default();
+    let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
+    Ok(MergedUsers {
+        account: account.and_then(to_key),
+        guests: guests.into_iter().filter_map(to_key).collect(),
+    })
 }
 
 /// Reads the user's wrapped data key, if there is one.

@@ -19,6 +19,21 @@ pub struct Caller {
     /// The time when the router received the request, by its clock.
     #[prost(int64, tag = "6")]
     pub asked_ms: i64,
+    /// The headers that came with a server key. `token` is the key then.
+    #[prost(message, optional, tag = "7")]
+    pub user: ::core::option::Option<NamedUser>,
+}
+/// The user that a server key speaks for, with the claims of a token.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NamedUser {
+    #[prost(string, optional, tag = "1")]
+    pub sub: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub age_band: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetTopologyCall {
@@ -73,6 +88,9 @@ pub struct Topology {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The server keys of all domains. They come only with `packs`.
+    #[prost(message, repeated, tag = "13")]
+    pub server_keys: ::prost::alloc::vec::Vec<crate::v1::ServerKey>,
 }
 /// Certificates of one domain that no longer count.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -524,6 +542,9 @@ pub struct ClusterReport {
     /// What the domain has revoked.
     #[prost(message, repeated, tag = "7")]
     pub revocations: ::prost::alloc::vec::Vec<Revocation>,
+    /// The server keys of the domain.
+    #[prost(message, repeated, tag = "8")]
+    pub server_keys: ::prost::alloc::vec::Vec<crate::v1::ServerKey>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownNode {
@@ -542,7 +563,7 @@ pub struct KnownNode {
 pub struct Operation {
     #[prost(
         oneof = "operation::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub action: ::core::option::Option<operation::Action>,
 }
@@ -589,6 +610,11 @@ pub mod operation {
         AdoptDecisions(::prost::alloc::string::String),
         #[prost(enumeration = "super::BackupOrder", tag = "16")]
         Backup(i32),
+        /// These two go into the ledger. The node fills in the app and the issuer where they are empty.
+        #[prost(message, tag = "17")]
+        AddServerKey(crate::v1::ServerKey),
+        #[prost(string, tag = "18")]
+        RevokeServerKey(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -736,7 +762,7 @@ pub enum BackupOrder {
     Verify = 1,
     Now = 2,
     /// The same, but it takes nothing in the backup for granted.
-    Anew = 3,
+    Full = 3,
 }
 impl BackupOrder {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -748,7 +774,7 @@ impl BackupOrder {
             Self::List => "BACKUP_ORDER_LIST",
             Self::Verify => "BACKUP_ORDER_VERIFY",
             Self::Now => "BACKUP_ORDER_NOW",
-            Self::Anew => "BACKUP_ORDER_ANEW",
+            Self::Full => "BACKUP_ORDER_FULL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -757,7 +783,7 @@ impl BackupOrder {
             "BACKUP_ORDER_LIST" => Some(Self::List),
             "BACKUP_ORDER_VERIFY" => Some(Self::Verify),
             "BACKUP_ORDER_NOW" => Some(Self::Now),
-            "BACKUP_ORDER_ANEW" => Some(Self::Anew),
+            "BACKUP_ORDER_FULL" => Some(Self::Full),
             _ => None,
         }
     }

@@ -119,7 +119,7 @@ pub mod statement_body {
 /// A change of the signing domain's own machines.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MachineChange {
-    #[prost(oneof = "machine_change::Change", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "machine_change::Change", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub change: ::core::option::Option<machine_change::Change>,
 }
 /// Nested message and enum types in `MachineChange`.
@@ -147,6 +147,12 @@ pub mod machine_change {
         /// A node has the domain's newest issuing key.
         #[prost(message, tag = "7")]
         AppointIssuer(super::NamedKey),
+        /// This change and the next exist from log version 11 on.
+        #[prost(message, tag = "8")]
+        AddServerKey(crate::v1::ServerKey),
+        /// The name of a server key. Its tokens end with it.
+        #[prost(string, tag = "9")]
+        RevokeServerKey(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1054,7 +1060,7 @@ pub struct NoteErased {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersonBody {
-    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5")]
     pub change: ::core::option::Option<person_body::Change>,
 }
 /// Nested message and enum types in `PersonBody`.
@@ -1069,6 +1075,9 @@ pub mod person_body {
         Events(super::LinkedEvents),
         #[prost(message, tag = "4")]
         Slice(super::SliceNote),
+        /// From log version 11 on. It adds to the user's row.
+        #[prost(message, tag = "5")]
+        Merged(super::MergedRow),
     }
 }
 /// Absent fields stay as they are.
@@ -1135,6 +1144,79 @@ pub struct AggregateEvents {
 pub struct AggregateBody {
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<AggregateEvent>,
+    /// From log version 11 on.
+    #[prost(message, repeated, tag = "2")]
+    pub tallies: ::prost::alloc::vec::Vec<TallyChange>,
+}
+/// The facts about a list by which the report counts it. A `log_id` carries them, sealed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLabel {
+    /// Counted from 1970-01-01.
+    #[prost(uint32, tag = "1")]
+    pub day: u32,
+    #[prost(string, tag = "2")]
+    pub row: ::prost::alloc::string::String,
+    /// The places of the variant and of the age band in their lists, from 0.
+    #[prost(uint32, tag = "3")]
+    pub variant: u32,
+    #[prost(uint32, tag = "4")]
+    pub age_band: u32,
+    /// The pack of the user's home.
+    #[prost(string, tag = "5")]
+    pub place: ::prost::alloc::string::String,
+    /// A hash of the row's definition. 0 if the list is not part of an experiment.
+    #[prost(fixed32, tag = "6")]
+    pub experiment: u32,
+    #[prost(bool, tag = "7")]
+    pub is_control: bool,
+    #[prost(uint32, tag = "8")]
+    pub bucket: u32,
+    /// True if the law lets no count include the user.
+    #[prost(bool, tag = "9")]
+    pub is_uncounted: bool,
+}
+/// Adds to the tallies of a label.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TallyChange {
+    #[prost(message, optional, tag = "1")]
+    pub label: ::core::option::Option<ListLabel>,
+    /// Lists, impressions, clicks and purchases.
+    #[prost(uint64, repeated, tag = "2")]
+    pub counts: ::prost::alloc::vec::Vec<u64>,
+    /// A keyed hash of each user who got a list, and a random number for each guest.
+    #[prost(fixed32, repeated, tag = "3")]
+    pub people: ::prost::alloc::vec::Vec<u32>,
+    /// For a reaction: the keyed hash of list, item and kind. It serves to ignore repetitions.
+    #[prost(bytes = "vec", tag = "4")]
+    pub mark: ::prost::alloc::vec::Vec<u8>,
+}
+/// The counts of one day's cell, or of one cell of an experiment's arm.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TallyRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint32, tag = "2")]
+    pub first_day: u32,
+    #[prost(uint32, tag = "3")]
+    pub last_day: u32,
+    /// Four numbers for each bucket, as in TallyChange.
+    #[prost(uint64, repeated, tag = "4")]
+    pub counts: ::prost::alloc::vec::Vec<u64>,
+    /// 1024 bits. Each person sets one.
+    #[prost(fixed64, repeated, tag = "5")]
+    pub people: ::prost::alloc::vec::Vec<u64>,
+}
+/// The users that were merged with this one, by their row keys. An erasure reaches all of them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MergedRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// For a guest: the account.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub account: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// For an account: its guests, the newest last.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AggregateEvent {
@@ -1685,6 +1767,9 @@ pub struct DecisionRecord {
     /// Absent: declared.
     #[prost(string, optional, tag = "23")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a list: the encoded ListLabel. With it, `log_id` gives the id that the response had.
+    #[prost(bytes = "vec", tag = "24")]
+    pub label: ::prost::alloc::vec::Vec<u8>,
 }
 /// Some decisions in columns. Most records of a file differ only in time, id and user.
 #[derive(Clone, PartialEq, ::prost::Message)]

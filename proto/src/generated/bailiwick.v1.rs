@@ -182,6 +182,39 @@ pub struct Row {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub boosts: ::prost::alloc::vec::Vec<Boost>,
+    /// A second definition, which a share of the users gets. Any change of the row begins a new experiment.
+    #[prost(message, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub experiment: ::core::option::Option<Experiment>,
+}
+/// The control arm of an experiment. Its fields are those of a row, and it inherits none.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Experiment {
+    /// The share of users in the control arm, above 0 and below 1. The default is 0.5.
+    #[prost(double, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub share: ::core::option::Option<f64>,
+    /// The default is popular.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub filter: ::core::option::Option<Filter>,
+    #[prost(string, repeated, tag = "4")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub pins: ::prost::alloc::vec::Vec<Pin>,
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub boosts: ::prost::alloc::vec::Vec<Boost>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -317,12 +350,350 @@ pub struct RecommendResponse {
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub notices: ::prost::alloc::vec::Vec<Notice>,
+    /// main or control, if the list is part of an experiment.
+    #[prost(string, optional, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub arm: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339. An app that keeps the list must not show it from this time on.
+    #[prost(string, optional, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only in a batch: the reason why this user gets no list.
+    #[prost(message, optional, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub error: ::core::option::Option<BatchError>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendBatchRequest {
+    /// At most 1000, whose limits sum to at most 50,000.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub requests: ::prost::alloc::vec::Vec<BatchRequestEntry>,
+}
+/// One list of a batch. The fields beside `request` stand for the headers of a single request.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchRequestEntry {
+    /// The user's id. Without it, the list is a guest's.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub user: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub age_band: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
+    /// The place where the user is. The default is that of the batch.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub jurisdiction: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub request: ::core::option::Option<RecommendRequest>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendBatchResponse {
+    /// One for each request, in their order.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub answers: ::prost::alloc::vec::Vec<RecommendResponse>,
+}
+/// The failure of one request of a batch. The fields are those of a whole call's failure.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchError {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub field: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateTokenRequest {
+    /// Some of `recommend events person`, separated by spaces. The default is all of these that the key has.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub scope: ::core::option::Option<::prost::alloc::string::String>,
+    /// The seconds until the token expires, 1 to 3600. The default is 900.
+    #[prost(uint32, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub life_s: ::core::option::Option<u32>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UserToken {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub token: ::prost::alloc::string::String,
+    /// RFC 3339.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub expires_at: ::prost::alloc::string::String,
+    /// The edge that takes the user's events and choices.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The record of a server key, as the ledger has it.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServerKey {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    /// The SHA-256 of the key.
+    #[prost(bytes = "vec", tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub hash: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The app, and its kind of service.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub client: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub service: ::prost::alloc::string::String,
+    /// The issuer whose users the key names.
+    #[prost(string, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub users_of: ::prost::alloc::string::String,
+    /// The requests a second that each router takes from it.
+    #[prost(uint32, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub quota: u32,
+    /// The ledger fills in this field and those below.
+    #[prost(string, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// The domain's public key, which signs the key's tokens.
+    #[prost(bytes = "vec", tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub signer: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub created_ms: i64,
+    #[prost(bool, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_revoked: bool,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListEdgesRequest {}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListEdgesResponse {
+    /// The nearest first: the edge of the caller's place, then the others by their distance from this router.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub edges: ::prost::alloc::vec::Vec<Edge>,
+    /// The place whose law this router applies to the caller.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub location: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Edge {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub url: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetReportRequest {
+    /// The number of days up to today, 1 to 400. The default is 30.
+    #[prost(uint32, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub days: ::core::option::Option<u32>,
+    /// Only this row.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Lists and the reactions to them. A day's cell with fewer than `k_min` people joins one that is named `(other)`.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Report {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// The first and the last day, in UTC.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub until: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub k_min: u32,
+    /// The sums by row, variant and place together. The four lists below are sums of the same figures.
+    #[prost(message, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub cells: ::prost::alloc::vec::Vec<ReportLine>,
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub days: ::prost::alloc::vec::Vec<ReportLine>,
+    #[prost(message, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub rows: ::prost::alloc::vec::Vec<ReportLine>,
+    #[prost(message, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub variants: ::prost::alloc::vec::Vec<ReportLine>,
+    #[prost(message, repeated, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub places: ::prost::alloc::vec::Vec<ReportLine>,
+    /// The days on which some people are left out, since even together they are too few.
+    #[prost(uint32, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub incomplete_days: u32,
+    /// The experiments that run, or ran on one of the days. Their figures cover their whole time.
+    #[prost(message, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub experiments: ::prost::alloc::vec::Vec<ExperimentReport>,
+}
+/// A reaction counts for the day of its list, and once for each item of that list.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportLine {
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub day: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub variant: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lists: u64,
+    #[prost(uint64, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub impressions: u64,
+    #[prost(uint64, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub clicks: u64,
+    #[prost(uint64, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub purchases: u64,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExperimentReport {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub row: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_running: bool,
+    /// The first and the last day with a list.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub until: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent until each arm has `k_min` people.
+    #[prost(message, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub result: ::core::option::Option<ExperimentResult>,
+    /// Their intervals are wider, so that all of one list hold together.
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub places: ::prost::alloc::vec::Vec<ExperimentResult>,
+    #[prost(message, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub age_bands: ::prost::alloc::vec::Vec<ExperimentResult>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExperimentResult {
+    /// The place or the age band.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub main: ::core::option::Option<ReportLine>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub control: ::core::option::Option<ReportLine>,
+    /// By clicks a list. Absent until each arm has 20 clicks.
+    #[prost(message, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub clicks: ::core::option::Option<Lift>,
+    /// By purchases a list. Absent until each arm has 20 purchases.
+    #[prost(message, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub purchases: ::core::option::Option<Lift>,
+}
+/// The gain of the main arm over the control: 0.1 is 10 % more. The 95 % interval holds however often it is read.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Lift {
+    #[prost(double, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub estimate: f64,
+    #[prost(double, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub low: f64,
+    #[prost(double, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub high: f64,
+    /// better, worse, or open while the interval includes 0.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub verdict: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Notice {
-    /// signal_missing, unknown_items, no_match, unknown_attribute or not_a_number.
+    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute or not_a_number.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key: ::prost::alloc::string::String,
@@ -521,6 +892,7 @@ pub struct Event {
     #[prost(string, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
+    /// The `decision.log_id` of the list that showed the item. With it, a view is a click.
     #[prost(string, optional, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
@@ -569,6 +941,11 @@ pub struct RecordEventsResponse {
     #[prost(uint32, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub undone: u32,
+    /// Present if the request had no token, so that its events count only for the report. If a redirect has dropped the
+    /// token, send them to this edge again.
+    #[prost(string, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -896,7 +1273,7 @@ pub struct LoggedDecision {
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub node: ::prost::alloc::string::String,
-    /// recommend, events, import or move.
+    /// recommend, events, import, move or merge.
     #[prost(string, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub operation: ::prost::alloc::string::String,
@@ -1022,6 +1399,40 @@ pub struct FormerHome {
     #[prost(string, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub advice: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MergeRequest {
+    /// The guest's token, with the scope `person`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub token: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MergeResponse {
+    /// True if the guest had joined this user before.
+    #[prost(bool, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub was_merged: bool,
+    /// The number of events and of blocked items that came along.
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events: u32,
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub blocked: u32,
+    /// Present if the law or a choice keeps some of the history out. It says what became of that part.
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub left_behind: ::core::option::Option<::prost::alloc::string::String>,
+    /// The user's choices that hold now.
+    #[prost(message, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub consent: ::core::option::Option<Consent>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -2276,6 +2687,33 @@ pub mod recommendations_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Recommendations", "Recommend"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/recommendations/batch: the lists of many users of one domain. Needs a server key
+        pub async fn recommend_batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecommendBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendBatchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Recommendations/RecommendBatch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("bailiwick.v1.Recommendations", "RecommendBatch"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2297,6 +2735,14 @@ pub mod recommendations_server {
             request: tonic::Request<super::RecommendRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RecommendResponse>,
+            tonic::Status,
+        >;
+        /// POST /v1/recommendations/batch: the lists of many users of one domain. Needs a server key
+        async fn recommend_batch(
+            &self,
+            request: tonic::Request<super::RecommendBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendBatchResponse>,
             tonic::Status,
         >;
     }
@@ -2422,6 +2868,52 @@ pub mod recommendations_server {
                     };
                     Box::pin(fut)
                 }
+                "/bailiwick.v1.Recommendations/RecommendBatch" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecommendBatchSvc<T: Recommendations>(pub Arc<T>);
+                    impl<
+                        T: Recommendations,
+                    > tonic::server::UnaryService<super::RecommendBatchRequest>
+                    for RecommendBatchSvc<T> {
+                        type Response = super::RecommendBatchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecommendBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Recommendations>::recommend_batch(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecommendBatchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -2459,6 +2951,893 @@ pub mod recommendations_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "bailiwick.v1.Recommendations";
     impl<T> tonic::server::NamedService for RecommendationsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod tokens_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Short tokens for browsers and apps. Needs a server key, and headers that name the user.
+    #[derive(Debug, Clone)]
+    pub struct TokensClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TokensClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TokensClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TokensClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TokensClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// POST /v1/tokens
+        pub async fn create(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateTokenRequest>,
+        ) -> std::result::Result<tonic::Response<super::UserToken>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Tokens/Create",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Tokens", "Create"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod tokens_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TokensServer.
+    #[async_trait]
+    pub trait Tokens: std::marker::Send + std::marker::Sync + 'static {
+        /// POST /v1/tokens
+        async fn create(
+            &self,
+            request: tonic::Request<super::CreateTokenRequest>,
+        ) -> std::result::Result<tonic::Response<super::UserToken>, tonic::Status>;
+    }
+    /// Short tokens for browsers and apps. Needs a server key, and headers that name the user.
+    #[derive(Debug)]
+    pub struct TokensServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TokensServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TokensServer<T>
+    where
+        T: Tokens,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Tokens/Create" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateSvc<T: Tokens>(pub Arc<T>);
+                    impl<
+                        T: Tokens,
+                    > tonic::server::UnaryService<super::CreateTokenRequest>
+                    for CreateSvc<T> {
+                        type Response = super::UserToken;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateTokenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tokens>::create(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TokensServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Tokens";
+    impl<T> tonic::server::NamedService for TokensServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod edges_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The public addresses of the cluster. Needs no token.
+    #[derive(Debug, Clone)]
+    pub struct EdgesClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl EdgesClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> EdgesClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> EdgesClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            EdgesClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// GET /v1/edges
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListEdgesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEdgesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Edges/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Edges", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod edges_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with EdgesServer.
+    #[async_trait]
+    pub trait Edges: std::marker::Send + std::marker::Sync + 'static {
+        /// GET /v1/edges
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListEdgesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEdgesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The public addresses of the cluster. Needs no token.
+    #[derive(Debug)]
+    pub struct EdgesServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> EdgesServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for EdgesServer<T>
+    where
+        T: Edges,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Edges/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Edges>(pub Arc<T>);
+                    impl<T: Edges> tonic::server::UnaryService<super::ListEdgesRequest>
+                    for ListSvc<T> {
+                        type Response = super::ListEdgesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListEdgesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Edges>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for EdgesServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Edges";
+    impl<T> tonic::server::NamedService for EdgesServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod reports_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The effect of the lists in one domain. Needs the scope `reports:read`.
+    #[derive(Debug, Clone)]
+    pub struct ReportsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ReportsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ReportsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ReportsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ReportsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// GET /v1/report
+        pub async fn get(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::Report>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Reports/Get");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Reports", "Get"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod reports_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ReportsServer.
+    #[async_trait]
+    pub trait Reports: std::marker::Send + std::marker::Sync + 'static {
+        /// GET /v1/report
+        async fn get(
+            &self,
+            request: tonic::Request<super::GetReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::Report>, tonic::Status>;
+    }
+    /// The effect of the lists in one domain. Needs the scope `reports:read`.
+    #[derive(Debug)]
+    pub struct ReportsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ReportsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ReportsServer<T>
+    where
+        T: Reports,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Reports/Get" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSvc<T: Reports>(pub Arc<T>);
+                    impl<T: Reports> tonic::server::UnaryService<super::GetReportRequest>
+                    for GetSvc<T> {
+                        type Response = super::Report;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Reports>::get(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ReportsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Reports";
+    impl<T> tonic::server::NamedService for ReportsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
@@ -3394,6 +4773,27 @@ pub mod person_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Person", "MoveHome"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/me/merge: joins a guest's history to the user's
+        pub async fn merge(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MergeRequest>,
+        ) -> std::result::Result<tonic::Response<super::MergeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Person/Merge",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Person", "Merge"));
+            self.inner.unary(req, path, codec).await
+        }
         /// DELETE /v1/me: erases everything that is stored about the user. Answers 202 with the id of a receipt
         pub async fn erase(
             &mut self,
@@ -3487,6 +4887,11 @@ pub mod person_server {
             &self,
             request: tonic::Request<super::MoveRequest>,
         ) -> std::result::Result<tonic::Response<super::MoveResponse>, tonic::Status>;
+        /// POST /v1/me/merge: joins a guest's history to the user's
+        async fn merge(
+            &self,
+            request: tonic::Request<super::MergeRequest>,
+        ) -> std::result::Result<tonic::Response<super::MergeResponse>, tonic::Status>;
         /// DELETE /v1/me: erases everything that is stored about the user. Answers 202 with the id of a receipt
         async fn erase(
             &self,
@@ -3865,6 +5270,49 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveHomeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Person/Merge" => {
+                    #[allow(non_camel_case_types)]
+                    struct MergeSvc<T: Person>(pub Arc<T>);
+                    impl<T: Person> tonic::server::UnaryService<super::MergeRequest>
+                    for MergeSvc<T> {
+                        type Response = super::MergeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MergeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Person>::merge(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MergeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

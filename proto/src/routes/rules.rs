@@ -7,6 +7,8 @@ use crate::token_scope::TokenScope;
 /// The token and scopes that a method needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AccessRule {
+    /// Neither a token nor a scope is needed.
+    Public,
     /// No token is needed. A token that is sent needs the scope.
     Open(TokenScope),
     /// Any token.
@@ -21,7 +23,7 @@ impl AccessRule {
     pub fn usual_scope(self) -> Option<TokenScope> {
         match self {
             Self::Open(scope) => Some(scope),
-            Self::Token => None,
+            Self::Public | Self::Token => None,
             Self::Scoped(scopes) => scopes.first().copied(),
         }
     }
@@ -80,7 +82,8 @@ pub(super) struct RouteRules {
 /// A user's own controls. A guardian has the same ones for the child.
 pub(super) const USER_CONTROLS: AccessRule =
     AccessRule::Scoped(&[TokenScope::Person, TokenScope::Guardian]);
-pub(super) const SEND_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Events]);
+pub(super) const READ_REPORTS: AccessRule =
+    AccessRule::Scoped(&[TokenScope::ReportsRead, TokenScope::ClusterAdmin]);
 const CHANGE_CATALOG: AccessRule = AccessRule::Scoped(&[TokenScope::ItemsWrite]);
 pub(super) const IMPORT_EVENTS: AccessRule = AccessRule::Scoped(&[TokenScope::Import]);
 pub(super) const READ_PACKS: AccessRule = AccessRule::Scoped(&[TokenScope::PolicyRead]);

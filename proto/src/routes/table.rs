@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::rules::{
     APPROVE_DRAFTS, AccessRule, CATALOG, DEFAULTS, IMPORT_EVENTS, LAW, LEARNING, OPERATE_CLUSTER,
-    READ_PACKS, RouteClass, RouteRules, SEND_EVENTS, USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
+    READ_PACKS, READ_REPORTS, RouteClass, RouteRules, USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
 };
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -113,11 +113,48 @@ routes! {
             ..DEFAULTS
         };
 
+    /// Returning the lists of many users.
+    RecommendBatch, "recommend_batch", POST "/v1/recommendations/batch",
+        "Recommendations/RecommendBatch"(RecommendBatchRequest) -> RecommendBatchResponse,
+        RouteRules {
+            access: AccessRule::Scoped(&[TokenScope::Recommend]),
+            is_local: true,
+            only_reads: true,
+            timeout_seconds_min: 30,
+            ..DEFAULTS
+        };
+
+    /// Minting a user's token with a server key.
+    CreateToken, "create_token", POST "/v1/tokens",
+        "Tokens/Create"(CreateTokenRequest) -> UserToken,
+        RouteRules {
+            access: AccessRule::Scoped(&TokenScope::OF_USERS),
+            is_local: true,
+            only_reads: true,
+            ..DEFAULTS
+        };
+
+    /// Listing the edges.
+    ListEdges, "list_edges", GET "/v1/edges",
+        "Edges/List"(ListEdgesRequest) -> ListEdgesResponse,
+        RouteRules { access: AccessRule::Public, ..DEFAULTS };
+
+    /// Reading the report of lists and experiments.
+    GetReport, "get_report", GET "/v1/report",
+        "Reports/Get"(GetReportRequest) -> Report,
+        RouteRules {
+            access: READ_REPORTS,
+            is_local: true,
+            query: &["days", "row"],
+            timeout_seconds_min: 10,
+            ..DEFAULTS
+        };
+
     /// Recording events. The answer is 202 for events that wait for their group's quorum.
     RecordEvents, "record_events", POST "/v1/events",
         "Events/Record"(RecordEventsRequest) -> RecordEventsResponse,
         RouteRules {
-            access: SEND_EVENTS,
+            access: AccessRule::Open(TokenScope::Events),
             class: RouteClass::Events,
             success: &[StatusCode::OK, StatusCode::ACCEPTED],
             ..DEFAULTS
@@ -183,6 +220,11 @@ routes! {
     MoveHome, "move_home", POST "/v1/me/move",
         "Person/MoveHome"(MoveRequest) -> MoveResponse,
         RouteRules { timeout_seconds_min: 60, ..USER_DATA };
+
+    /// Joining a guest's history to the user's.
+    Merge, "merge", POST "/v1/me/merge",
+        "Person/Merge"(MergeRequest) -> MergeResponse,
+        RouteRules { timeout_seconds_min: 30, ..USER_DATA };
 
     /// Changing the length of the items' vectors.
     ResizeVectors, "resize_vectors", PUT "/v1/vectors",

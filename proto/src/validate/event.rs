@@ -1,5 +1,6 @@
 //! Checks of events, as apps send them and as rows of an import.
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{EventId, ItemId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent};
@@ -106,6 +107,22 @@ pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<Eve
         errors,
         receipt: validate_optional(request.receipt, validate_receipt)?,
     })
+}
+
+/// Checks that events may come without a token.
+///
+/// # Errors
+/// A [`Failure`] of kind `unauthenticated`, unless there are events and each is an impression or a click.
+pub fn check_guest_events(events: &[v1::Event]) -> ValidationResult<()> {
+    let is_reaction = |event: &v1::Event| {
+        let kind = event.kind.parse();
+        matches!(kind, Ok(EventKind::Impression | EventKind::View)) && !event.log_id().is_empty()
+    };
+    if !events.is_empty() && events.iter().all(is_reaction) {
+        return Ok(());
+    }
+    let words = "a bearer token is needed, except for impressions and views with a log_id";
+    Err(Failure::new(ErrorKind::Unauthenticated, words))
 }
 
 /// Checks one row of an import.

@@ -6,6 +6,8 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{LocalHour, ParseEnumError};
 use bailiwick_core::ranking::AttributeFilter;
+use bailiwick_core::rng::SplitMix64;
+use prost::Message as _;
 
 use super::filter::validate_filter;
 use super::text::{shorten_for_message, validate_label};
@@ -56,6 +58,12 @@ const KIND_NAMES: [(RowKind, &str); 9] = [
 ];
 
 impl RowKind {
+    /// Returns whether a request for such a row must name an item.
+    #[must_use]
+    pub fn needs_item(self) -> bool {
+        matches!(self, Self::Similar | Self::Together | Self::Related)
+    }
+
     /// Returns the word on the wire.
     #[must_use]
     pub fn as_str(self) -> &'static str {
@@ -89,6 +97,19 @@ pub struct NamedRow {
     pub pins: Vec<RowPin>,
     /// The items with a higher score.
     pub boosts: Vec<RowBoost>,
+    /// The experiment in which this definition is the main arm.
+    pub experiment: Option<Box<RowExperiment>>,
+}
+
+/// The second definition of a row, and the share of users who get it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RowExperiment {
+    /// A hash of the whole row, which is never 0. So figures from before a change don't mix with later ones.
+    pub id: u32,
+    /// The share of the control arm, above 0 and below 1.
+    pub share: f64,
+    /// The definition of the control arm.
+    pub control: NamedRow,
 }
 
 /// An item with a fixed place.
@@ -154,6 +175,42 @@ pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
             format!("`{0}` is built in; choose another name, with the kind `{0}`", found.name);
         return Err(Failure::invalid_field("name", words));
     }
+    let row = validate_definition(found)?;
+    let within = |failure: Failure| Failure {
+        field: failure.field.map(|field| format!("experiment.{field}")),
+        message: format!("in experiment: {}", failure.message),
+        ..failure
+    };
+    let experiment = found.experiment.clone().map(|arm| validate_experiment(found, row.kind, arm));
+    Ok(NamedRow { experiment: experiment.transpose().map_err(within)?.map(Box::new), ..row })
+}
+
+fn validate_experiment(
+    row: &v1::Row,
+    main_kind: RowKind,
+    found: v1::Experiment,
+) -> ValidationResult<RowExperiment> {
+    let v1::Experiment { share, kind, filter, hide, pins, boosts } = found;
+    let share = share.unwrap_or(0.5);
+    if !(share > 0.0 && share < 1.0) {
+        let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the experiment, leave it out";
+        return Err(Failure::invalid_field("share", words));
+    }
+    let kind = kind.unwrap_or_else(|| RowKind::Popular.as_str().to_owned());
+    let control =
+        validate_definition(&v1::Row { kind, filter, hide, pins, boosts, ..v1::Row::default() })?;
+    if control.kind.needs_item() && !main_kind.needs_item() {
+        return Err(Failure::invalid_field(
+            "kind",
+            "kind needs context.item, and the row does not",
+        ));
+    }
+    let words = Vec::from_iter(row.encode_to_vec().into_iter().map(u64::from));
+    let id = (SplitMix64::from_words(0, &words).next_u64() as u32).max(1);
+    Ok(RowExperiment { id, share, control })
+}
+
+fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
     check_len("pins", found.pins.len(), limits::PROMOTIONS_MAX)?;
     check_len("boosts", found.boosts.len(), limits::PROMOTIONS_MAX)?;
     let mut pins: Vec<RowPin> = Vec::new();
@@ -174,6 +231,7 @@ pub fn validate_row(found: &v1::Row) -> ValidationResult<NamedRow> {
         boosts: boosts
             .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
             .collect::<Result<_, _>>()?,
+        experiment: None,
     })
 }
 

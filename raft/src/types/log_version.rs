@@ -40,8 +40,10 @@ impl LogVersion {
     /// Adds a user's head and buckets of events, the command `Expire`, the deadline of an erasure, and the event kind
     /// `undo`.
     pub const TENTH: Self = Self(10);
+    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment.
+    pub const ELEVENTH: Self = Self(11);
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::TENTH;
+    pub const NEWEST: Self = Self::ELEVENTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

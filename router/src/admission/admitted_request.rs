@@ -1,10 +1,10 @@
 //! The data that the router takes from the head of a request, before its body is read.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_auth::VerifiedToken;
+use bailiwick_auth::{KeyUse, VerifiedToken};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
@@ -22,6 +22,8 @@ use crate::config::{RoutingConfig, TIMEOUT_MAX};
 
 const GPC: HeaderName = HeaderName::from_static("sec-gpc");
 const JURISDICTION: HeaderName = HeaderName::from_static("x-client-jurisdiction");
+const CLIENT_ADDRESS: HeaderName = HeaderName::from_static("x-client-address");
+const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const TIMEOUT_MS: HeaderName = HeaderName::from_static("x-request-timeout-ms");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
@@ -32,6 +34,8 @@ pub(crate) struct AdmittedRequest {
     pub(crate) standing: ClientStanding,
     pub(crate) token: Option<Arc<str>>,
     pub(crate) verified: Option<Arc<VerifiedToken>>,
+    /// Present if `token` is a server key.
+    pub(crate) server_key: Option<(KeyUse, edge::NamedUser)>,
     pub(crate) location: Jurisdiction,
     pub(crate) gpc: GlobalPrivacyControl,
     pub(crate) request_id: Arc<str>,
@@ -66,6 +70,7 @@ impl AdmittedRequest {
             home_unreachable: home == HomeStatus::Unreachable,
             request_id: self.request_id.to_string(),
             asked_ms: self.received_at.0,
+            user: self.server_key.as_ref().map(|(_, user)| user.clone()),
         }
     }
 }
@@ -97,25 +102,63 @@ pub(crate) fn parse_gpc(headers: &HeaderMap) -> GlobalPrivacyControl {
     if sent { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent }
 }
 
-/// Returns the location of the request: the one that a trusted proxy names, otherwise the router's own.
+/// Returns the location of the request: the place that a trusted proxy or a server key names, else that of the visitor's
+/// address, else the router's own.
 pub(crate) fn resolve_location(
     config: &RoutingConfig,
     headers: &HeaderMap,
     peer: Option<IpAddr>,
+    has_server_key: bool,
 ) -> Result<Jurisdiction, Failure> {
-    let refused = |words| Failure::invalid_field("x-client-jurisdiction", words);
-    let mut found = headers.get_all(JURISDICTION).iter();
-    let Some(value) = found.next().filter(|_| config.is_trusted_proxy(peer)) else {
-        return Ok(config.location.clone());
+    let is_proxy = config.is_trusted_proxy(peer);
+    if is_proxy || has_server_key {
+        let as_place = |text: &str| text.parse().ok();
+        if let Some(place) =
+            read_single(headers, &JURISDICTION, as_place, "a jurisdiction such as EU-DE")?
+        {
+            return Ok(place);
+        }
+    }
+    let address = match (has_server_key, is_proxy) {
+        // The address of a backend says nothing about its user.
+        (true, _) => read_single(headers, &CLIENT_ADDRESS, parse_address, "an IP address")?,
+        (false, true) => find_forwarded_address(config, headers),
+        (false, false) => peer,
     };
+    let place = config.address_places.as_ref().and_then(|places| places.find_place(address?));
+    Ok(place.unwrap_or_else(|| config.location.clone()))
+}
+
+fn read_single<T>(
+    headers: &HeaderMap,
+    name: &HeaderName,
+    parse: impl Fn(&str) -> Option<T>,
+    expected: &str,
+) -> Result<Option<T>, Failure> {
+    let refused =
+        |problem: &str| Failure::invalid_field(name.as_str(), format!("{name} {problem}"));
+    let mut found = headers.get_all(name).iter();
+    let Some(value) = found.next() else { return Ok(None) };
     if found.next().is_some() {
         // One of them may be the client's own, and a client must not choose its law.
-        return Err(refused(
-            "x-client-jurisdiction came twice; the proxy must replace the client's header",
-        ));
+        return Err(refused("came twice; the proxy must replace the client's header"));
     }
-    let parsed = value.to_str().ok().and_then(|text| text.parse().ok());
-    parsed.ok_or_else(|| refused("x-client-jurisdiction is not a jurisdiction such as EU-DE"))
+    let parsed = value.to_str().ok().and_then(parse);
+    parsed.map(Some).ok_or_else(|| refused(&format!("is not {expected}")))
+}
+
+/// Some balancers add the port.
+fn parse_address(text: &str) -> Option<IpAddr> {
+    let text = text.trim();
+    text.parse().ok().or_else(|| text.parse().ok().map(|with_port: SocketAddr| with_port.ip()))
+}
+
+/// Returns the last address in `X-Forwarded-For` that is no trusted proxy. The client may have written the earlier ones.
+fn find_forwarded_address(config: &RoutingConfig, headers: &HeaderMap) -> Option<IpAddr> {
+    let lists =
+        headers.get_all(FORWARDED_FOR).into_iter().map(|list| list.to_str().unwrap_or_default());
+    let mut hops = lists.flat_map(|list| list.split(',')).rev().map(parse_address);
+    hops.find(|hop| !config.is_trusted_proxy(*hop)).flatten()
 }
 
 /// Returns the timeout that the client set, if any.
@@ -206,12 +249,13 @@ mod tests {
             location: "EU-DE".parse().unwrap(),
             seeds: Vec::new(),
             edge_urls: BTreeMap::new(),
+            address_places: None,
             trusted_proxies: ["0.0.0.0/0", "::/0"].map(|all| all.parse().unwrap()).into(),
             limits: RouterLimits::default(),
         };
         let headers = headers(&[("x-client-jurisdiction", "US-CA")]);
         let check = |peer: Option<IpAddr>, expected: &str| {
-            let found = resolve_location(&config, &headers, peer).unwrap();
+            let found = resolve_location(&config, &headers, peer, false).unwrap();
             assert_eq!(found.to_string(), expected, "{peer:?}");
         };
         check(None, "EU-DE");

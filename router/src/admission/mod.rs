@@ -2,9 +2,12 @@
 //!
 //! [`crate::state::RouterState`] holds the limits and applies them.
 
+pub(crate) mod address_places;
 pub(crate) mod admitted_request;
+pub(crate) mod bearer;
 pub(crate) mod client_address;
 pub(crate) mod fairness;
+pub(crate) mod key_quota;
 pub(crate) mod limiter;
 pub(crate) mod peer_limit;
 pub(crate) mod unread_answers;

@@ -21,7 +21,7 @@ pub struct RawConfig {
     /// The port for `/livez`, `/readyz`, `/metrics` and the console.
     #[serde(default = "RawConfig::admin_listen")]
     pub admin_listen: String,
-    /// The place where this router stands. Requests count as made there.
+    /// The place where this router stands. A request counts as made there, unless its own place is known.
     #[schemars(example = &"EU-DE")]
     pub location: String,
     /// The folder with `cert.pem` and `key.pem`. The router reads it again when it changes, and renews what `join` got.
@@ -41,7 +41,13 @@ pub struct RawConfig {
     #[schemars(example = BTreeMap::from([("us", "https://us.example.org")]))]
     #[serde(default)]
     pub edges: BTreeMap<String, String>,
-    /// The proxies whose `X-Client-Jurisdiction` counts. From anybody else, it would let clients choose their law.
+    /// An MMDB file with the places of addresses, which is read again when it changes. The states of the US need one
+    /// of cities.
+    #[schemars(example = &"/var/lib/GeoIP/GeoLite2-City.mmdb")]
+    #[serde(default)]
+    pub mmdb: Option<PathBuf>,
+    /// The proxies whose `X-Client-Jurisdiction` and `X-Forwarded-For` count. From anybody else,
+    /// these would let clients choose their law.
     #[schemars(example = ["10.0.0.0/8"])]
     #[serde(default)]
     pub trusted_proxies: Vec<String>,

@@ -63,6 +63,10 @@ impl StaffCaller {
         self.call(Request::get("/v1/cluster"), Body::empty()).await
     }
 
+    pub(super) async fn fetch_report(&self, query: &str) -> Result<v1::Report, ConsoleError> {
+        self.call(Request::get(format!("/v1/report?{query}")), Body::empty()).await
+    }
+
     pub(super) async fn send_statement(
         &self,
         path: &str,

@@ -33,6 +33,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/packs/{pack}", get(show_pack))
         .route("/console/log", get(show_log))
         .route("/console/cluster", get(show_cluster))
+        .route("/console/report", get(show_report))
         .route("/console/check", post(check_source))
         .route("/console/statements", post(forward_statement))
 }
@@ -128,6 +129,15 @@ async fn show_log(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
 async fn show_cluster(caller: LoggedIn) -> PageResult {
     let (status, view) = (caller.fetch_cluster().await?, caller.fetch_view().await?);
     caller.render(move || pages::render_cluster(&view, &status)).await
+}
+
+async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
+    let named = ["days", "row"].into_iter().filter_map(|name| query.get_key_value(name));
+    let asked = form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(named.filter(|(_, value)| !value.is_empty()))
+        .finish();
+    let (report, view) = (caller.fetch_report(&asked).await?, caller.fetch_view().await?);
+    caller.render(move || pages::render_report(&view, &report, &query)).await
 }
 
 async fn check_source(caller: LoggedIn, Json(source): Json<String>) -> PageResult {

@@ -4,7 +4,7 @@ use bailiwick_proto::v1;
 use bailiwick_proto::v1::law_server::Law;
 use tonic::Request;
 
-use super::api::{GrpcApi, GrpcResult};
+use super::services::{GrpcApi, GrpcResult};
 
 #[tonic::async_trait]
 impl Law for GrpcApi {

@@ -3,3 +3,4 @@
 pub(crate) mod api;
 mod health;
 mod law;
+mod services;

@@ -72,9 +72,15 @@ async fn handle_request(
 ) -> Response<Body> {
     let (mut parts, body) = request.into_parts();
     let span = RequestGuard::begin(&state, operation);
-    state.tokens.fetch_missing_key(&parts.headers).await;
-    let admission = state.admit_request(operation, &parts);
-    let admitted = match admission {
+    let has_token = parts.headers.contains_key(AUTHORIZATION);
+    let ask_for_token = |failure: HttpFailure| match failure.kind() {
+        // Browsers and most libraries drop the token when they follow a redirect to another origin.
+        ErrorKind::Unauthenticated if !has_token => {
+            failure.without_token(state.find_own_edge().filter(|_| operation.may_redirect()))
+        }
+        _ => failure,
+    };
+    let admitted = match state.admit_request(operation, &parts).await {
         Ok(admitted) => admitted,
         Err(Rejection::Redirect { edge: home }) => {
             drain_body(&state, &parts, body);
@@ -85,8 +91,10 @@ async fn handle_request(
         Err(Rejection::Failed(failure)) => {
             drain_body(&state, &parts, body);
             span.finish_failed(failure.kind);
-            let has_token = parts.headers.contains_key(AUTHORIZATION);
-            return build_rejection(operation, failure, has_token).into_response();
+            let scope = operation.access_rule().usual_scope();
+            let scope = scope.filter(|_| failure.message.contains("scope"));
+            return ask_for_token(HttpFailure::from(failure).with_needed_scope(scope))
+                .into_response();
         }
     };
     let answer = dispatch_operation(&state, &admitted, &mut parts, body)
@@ -100,7 +108,7 @@ async fn handle_request(
         }
         Err(failure) => {
             span.finish_failed(failure.kind());
-            failure.into_response()
+            ask_for_token(failure).into_response()
         }
     };
     mark_node_answer(&mut response, failure_kind);
@@ -108,16 +116,6 @@ async fn handle_request(
         response.headers_mut().insert(REQUEST_ID, id);
     }
     response
-}
-
-/// Builds the failure of a request that was refused by its head, with the token that it needs.
-fn build_rejection(operation: Operation, failure: Failure, has_token: bool) -> HttpFailure {
-    let failure = HttpFailure::from(failure);
-    match failure.kind() {
-        ErrorKind::Unauthenticated if !has_token => failure.without_token(),
-        // A head is refused for a missing scope only.
-        _ => failure.with_needed_scope(operation.access_rule().usual_scope()),
-    }
 }
 
 type HttpResult = Result<Response<Body>, HttpFailure>;

@@ -42,6 +42,13 @@ impl RouterState {
             Operation::Recommend => {
                 to_json_response(&self.recommend(admitted, &input.parse_body()?).await?)
             }
+            Operation::RecommendBatch => {
+                to_json_response(&self.recommend_batch(admitted, input.parse_body()?).await?)
+            }
+            Operation::CreateToken => forward!(body CreateTokenRequest => UserToken),
+            Operation::ListEdges => to_json_response(&self.list_edges(admitted)),
+            Operation::GetReport => forward!(parse_report_query(&input)? => Report),
+            Operation::Merge => forward!(body MergeRequest => MergeResponse),
             Operation::RecordEvents => self.record_json_events(admitted, &input).await,
             Operation::GetConsent => {
                 forward!(v1::GetConsentRequest { revision: text("revision") } => Consent)
@@ -117,8 +124,12 @@ impl RouterState {
         admitted: &AdmittedRequest,
         input: &HttpInput,
     ) -> HttpResult {
-        let batch = validate::JsonEvents::recover(input.parse_body(), &input.body)?;
-        let mut response = self.forward(admitted, &batch.request).await?;
+        let batch = validate::JsonEvents::recover(input.parse_body(), &input.body);
+        if batch.is_err() && admitted.token.is_none() {
+            validate::check_guest_events(&[])?;
+        }
+        let batch = batch?;
+        let mut response = self.record_events(admitted, &batch.request).await?;
         batch.restore_errors(&mut response);
         build_events_response(&response)
     }
@@ -127,6 +138,13 @@ impl RouterState {
 fn parse_pack_query(input: HttpInput) -> HandlerResult<v1::GetPolicyRequest> {
     let version = input.query.get_number("version")?;
     Ok(v1::GetPolicyRequest { pack: input.path_parameter?, version })
+}
+
+fn parse_report_query(input: &HttpInput) -> HandlerResult<v1::GetReportRequest> {
+    Ok(v1::GetReportRequest {
+        days: input.query.get_number("days")?,
+        row: input.query.get_text("row"),
+    })
 }
 
 fn parse_effect_query(input: HttpInput) -> HandlerResult<v1::DraftEffectRequest> {

@@ -4,10 +4,10 @@ use axum::Router;
 use axum::response::{Html, Response};
 use axum::routing::get;
 use bailiwick_pages::reference::render_reference;
-use bailiwick_pages::{ASSETS, SECURITY_HEADERS, SiteKind};
+use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind};
 use bytes::Bytes;
 use http::HeaderValue;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
 
 use super::openapi;
 use super::response::HttpFailure;
@@ -16,7 +16,13 @@ use super::response::HttpFailure;
 pub(crate) fn build_routes(shop: Option<Router>) -> Router {
     let site = if shop.is_some() { SiteKind::Development } else { SiteKind::Production };
     let reference = Html(Bytes::from(render_reference(&openapi::build_document(), site)));
-    build_site(shop.unwrap_or_default().route("/docs", get(reference)))
+    let for_other_sites = [
+        (CONTENT_TYPE, ROW_SCRIPT.media_type),
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (CACHE_CONTROL, "public, max-age=3600"),
+    ];
+    let pages = shop.unwrap_or_default().route("/docs", get(reference));
+    build_site(pages.route(ROW_SCRIPT.path, get((for_other_sites, ROW_SCRIPT.text))))
 }
 
 /// Adds the style sheet, the scripts and the security headers to the routes of pages.

@@ -3,14 +3,14 @@
 use axum::body::Body;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{ErrorBody, Failure};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{Response, StatusCode};
 use serde::Serialize;
-use serde_json::Value;
 
+use super::sparse_json::write_without_nulls;
 use crate::request_body::BodyError;
 
 /// The failure of an HTTP request, with its status code.
@@ -19,6 +19,16 @@ pub(crate) struct HttpFailure {
     status: StatusCode,
     failure: Failure,
     challenge: Option<TokenChallenge>,
+    home_edge: Option<String>,
+}
+
+/// The body of a failure.
+#[derive(Serialize)]
+struct FailureBody {
+    #[serde(flatten)]
+    error: ErrorBody,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    home_edge: Option<String>,
 }
 
 /// The token that a request needs, in the terms of RFC 6750. OAuth libraries renew their token by it.
@@ -53,7 +63,7 @@ impl From<Failure> for HttpFailure {
         let status = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let challenge =
             (failure.kind == ErrorKind::Unauthenticated).then_some(TokenChallenge::Invalid);
-        Self { status, failure, challenge }
+        Self { status, failure, challenge, home_edge: None }
     }
 }
 
@@ -81,9 +91,13 @@ impl HttpFailure {
         Self { status, ..self }
     }
 
-    /// Tells the client that it needs a token, and not just another one.
-    pub(crate) fn without_token(self) -> Self {
-        Self { challenge: Some(TokenChallenge::Missing), ..self }
+    /// Tells the client that it needs a token, and not just another one. `home_edge` is where a redirect may have led.
+    pub(crate) fn without_token(mut self, home_edge: Option<String>) -> Self {
+        if let Some(edge) = &home_edge {
+            self.failure.message +=
+                &format!("; if a redirect dropped it, send the request to home_edge, {edge}");
+        }
+        Self { challenge: Some(TokenChallenge::Missing), home_edge, ..self }
     }
 
     /// Names the scope that was needed, if the request was refused for a missing scope.
@@ -100,7 +114,8 @@ impl HttpFailure {
 
     /// Builds the response.
     pub(crate) fn into_response(self) -> Response<Body> {
-        let mut response = build_json_response(self.status, &self.failure.to_body());
+        let body = FailureBody { error: self.failure.to_body(), home_edge: self.home_edge };
+        let mut response = build_json_response(self.status, &body);
         let headers = response.headers_mut();
         if let Some(challenge) = self.challenge.and_then(TokenChallenge::to_header) {
             headers.insert(WWW_AUTHENTICATE, challenge);
@@ -116,10 +131,13 @@ impl HttpFailure {
 
 /// Builds a response with a JSON body. It writes every field of `body`, so errors show their absent fields as null.
 pub(crate) fn build_json_response(status: StatusCode, body: &impl Serialize) -> Response<Body> {
-    let (status, text) = match serde_json::to_vec(body) {
-        Ok(text) => (status, text),
-        Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, Vec::new()),
-    };
+    match serde_json::to_vec(body) {
+        Ok(text) => wrap_json(status, text),
+        Err(_) => wrap_json(StatusCode::INTERNAL_SERVER_ERROR, Vec::new()),
+    }
+}
+
+fn wrap_json(status: StatusCode, text: Vec<u8>) -> Response<Body> {
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
     let headers = response.headers_mut();
@@ -131,20 +149,7 @@ pub(crate) fn build_json_response(status: StatusCode, body: &impl Serialize) -> 
 
 /// Builds the response for a message, without its absent fields.
 pub(crate) fn to_json_response(found: &impl Serialize) -> Result<Response<Body>, HttpFailure> {
-    let value = serde_json::to_value(found)
-        .map_err(|_| Failure::new(ErrorKind::Broken, "the answer can't be written as JSON"))?;
-    Ok(build_json_response(StatusCode::OK, &strip_nulls(value)))
-}
-
-fn strip_nulls(value: Value) -> Value {
-    match value {
-        Value::Object(fields) => {
-            let there = fields.into_iter().filter(|(_, value)| !value.is_null());
-            Value::Object(there.map(|(name, value)| (name, strip_nulls(value))).collect())
-        }
-        Value::Array(list) => Value::Array(list.into_iter().map(strip_nulls).collect()),
-        plain => plain,
-    }
+    Ok(wrap_json(StatusCode::OK, write_without_nulls(found)?))
 }
 
 /// Redirects the client to another domain's router, with the same path, method and body.
@@ -159,25 +164,4 @@ pub(crate) fn build_redirect_response(edge: &str, path: &str) -> Response<Body> 
         Err(_) => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
     }
     response
-}
-
-#[cfg(test)]
-mod tests {
-    use bailiwick_proto::v1;
-
-    use super::*;
-
-    #[test]
-    fn absent_fields_are_left_out_at_every_depth() {
-        let why = v1::Why { signal: "agg".into(), text: "popular".into(), ..Default::default() };
-        let item = v1::RankedItem { why: vec![why], ..v1::RankedItem::default() };
-        let answer = v1::RecommendResponse { items: vec![item], ..Default::default() };
-        let shown = strip_nulls(serde_json::to_value(answer).unwrap());
-        assert!(shown.get("receipt").is_none() && shown.get("decision").is_none());
-        assert_eq!(
-            shown["items"][0]["why"][0],
-            serde_json::json!({"signal": "agg", "text": "popular", "key": "", "values": {}})
-        );
-        assert_eq!(shown["took_ms"], 0.0);
-    }
 }

@@ -311,6 +311,7 @@ pub(super) async fn rig_with(
         location: location.parse().unwrap(),
         seeds: nodes.values().map(|node| node.at.clone()).collect(),
         edge_urls: BTreeMap::new(),
+        address_places: None,
         trusted_proxies: Vec::new(),
         limits: RouterLimits::default(),
     };

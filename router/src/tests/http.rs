@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use crate::Operation;
 use crate::tests::fake_node::{Rig, rig};
 
-const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin";
+const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read";
 
 /// Sends a request as a user with all scopes. `expected` is the status, the error's field and a part of its message.
 async fn check(rig: &Rig, call: (&str, &str), body: &str, expected: (u16, &str, &str)) {
@@ -63,7 +63,9 @@ async fn who_may_ask_is_decided_before_anything_else() {
     assert_eq!(anonymous(list, &[]).await, (200, "ok".into()));
     assert_eq!(anonymous(list, &[("authorization", "Bearer x")]).await.0, 401);
     assert_eq!(anonymous(list, &[("authorization", "Basic x")]).await.0, 401);
-    for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::Recommend) {
+    assert_eq!(anonymous(("GET", "/v1/edges"), &[]).await, (200, "ok".into()));
+    let is_public = |operation| matches!(operation, Operation::Recommend | Operation::ListEdges);
+    for operation in Operation::ALL.into_iter().filter(|operation| !is_public(*operation)) {
         let path = real(operation.path());
         let call = (operation.method().as_str().to_owned(), path);
         let found = anonymous((&call.0, &call.1), &[]).await;
@@ -81,9 +83,10 @@ fn real(path: &str) -> String {
 }
 
 /// Returns true if a guardian's token suffices. Guardians control a user's data, and any token may read one item.
+/// The node refuses to mint for anything but a server key.
 fn path_is_open(operation: Operation) -> bool {
     let own = ["/v1/me", "/v1/erasures/"].iter().any(|start| operation.path().starts_with(start));
-    own || operation == Operation::GetItem
+    own || matches!(operation, Operation::GetItem | Operation::CreateToken)
 }
 
 fn names_a_scope(found: &Value) -> bool {
@@ -193,6 +196,7 @@ fn good_body(operation: Operation) -> &'static str {
     match operation {
         Operation::RecordEvents => r#"{"events": [{"id": "1", "item": "318", "kind": "view"}]}"#,
         Operation::PutConsent => r#"{"consent": "granted"}"#,
+        Operation::Merge => r#"{"token": "x"}"#,
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
         Operation::PatchItems => r#"{"item": "318", "available": false}"#,
@@ -221,7 +225,8 @@ async fn every_status_of_a_success_is_in_the_document() {
         assert!(answers.get(status.to_string()).is_some(), "{operation:?}: {status} {answers}");
         status
     };
-    for operation in Operation::ALL {
+    // A batch needs a server key, which only a real node can issue.
+    for operation in Operation::ALL.into_iter().filter(|op| *op != Operation::RecommendBatch) {
         check(operation, good_body(operation)).await;
     }
     let waiting = good_body(Operation::RecordEvents).replace("318", "later");

@@ -66,6 +66,10 @@ pub(crate) struct ClusterView {
     pub(crate) public_drafts: Arc<[v1::PolicyDraft]>,
     /// The suspensions that hold. Nodes heed them; `packs` is an upper bound without them.
     pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
+    /// The server keys as the nodes of this domain last told them, with their version.
+    pub(crate) server_keys: Arc<(u64, Vec<v1::ServerKey>)>,
+    /// The time at which the router asked for this view.
+    pub(crate) asked_at: Option<Instant>,
     /// The packs as the nodes of this domain last told them.
     own_packs: Option<PackSet>,
     /// The domain whose node told `version`.
@@ -173,6 +177,8 @@ impl ClusterViewCell {
             loaded_packs: Arc::new([]),
             public_drafts: Arc::new([]),
             suspensions: Arc::new([]),
+            server_keys: Arc::default(),
+            asked_at: None,
             own_packs: None,
             source_domain: None,
             nodes: connect_nodes(&*connector, &seeds, &[]),
@@ -218,6 +224,7 @@ impl ClusterViewCell {
             source_domain: Some(domain.clone()),
             nodes: self.merge_nodes(&topology.nodes, &old.nodes, is_authority),
             lease_until: Some(asked + lease),
+            asked_at: Some(asked),
             ..ClusterView::clone(&old)
         };
         if is_authority {
@@ -243,6 +250,7 @@ impl ClusterViewCell {
                 (view.packs, view.loaded_packs) = (packs, loaded_packs.into());
                 view.public_drafts = topology.public_drafts.into();
                 view.suspensions = topology.suspensions.into();
+                view.server_keys = Arc::new((topology.version, topology.server_keys));
             }
         }
         *self.current.write() = Arc::new(view);

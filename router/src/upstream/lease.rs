@@ -23,9 +23,12 @@ const IDLE_TIME: Duration = Duration::from_secs(6);
 /// The number of nodes that each round probes in another domain. In its own domain the router probes all.
 const FOREIGN_PROBES: usize = 3;
 
-/// Starts lease renewal, probes, and the fetching of providers' keys.
+/// Starts lease renewal, probes, and the following of providers' keys and of the MMDB file.
 pub(crate) fn start_background_tasks(state: &Arc<RouterState>, tasks: &TaskSupervisor) {
     state.tokens.follow_providers(tasks);
+    if let Some(places) = state.config.address_places.clone() {
+        tasks.spawn_cancellable("places", places.follow_file());
+    }
     let leasing = Arc::clone(state);
     tasks.spawn_cancellable("lease", async move { run_lease_renewal(&leasing).await });
     // A silent node abroad must not hold up the probes at home.
@@ -44,10 +47,15 @@ async fn run_lease_renewal(state: &RouterState) {
     }
 }
 
-/// Asks nodes one after the other until one grants a lease. Nodes of the router's own domain come first.
+/// Asks nodes one after the other until one grants a lease. Nodes of the router's own domain come first. Callers that
+/// wait at the same time share one renewal.
 pub(crate) async fn renew_lease(state: &RouterState) {
+    let wanted_at = Instant::now();
     let _turn = state.cluster_view.renewal.lock().await;
     let view = state.cluster_view.current();
+    if view.asked_at > Some(wanted_at) {
+        return;
+    }
     for node in order_nodes(state, &view) {
         let asked = Instant::now();
         let request = GetTopologyCall {
@@ -62,7 +70,8 @@ pub(crate) async fn renew_lease(state: &RouterState) {
         match answer {
             Ok(Ok(topology)) => {
                 if state.cluster_view.apply_topology(topology, node.domain(), asked) {
-                    return;
+                    let (version, keys) = &*state.cluster_view.current().server_keys;
+                    return state.tokens.adopt_server_keys(*version, keys);
                 }
                 tracing::debug!(node = %node.endpoint.site.name, "the node grants no lease");
             }

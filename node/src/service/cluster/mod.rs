@@ -133,6 +133,7 @@ impl ClusterService {
         if call.known_version != view.applied_index {
             // For an older router, a pack that it can't read would make the whole place STRICT.
             topology.packs = view.ledger.pack_sources(call.pack_schema.max(1));
+            topology.server_keys = view.ledger.server_keys().to_vec();
             let hosts = view.ledger.list_hosts().into_iter();
             topology.hosts =
                 hosts.map(|(pack, host)| (pack.to_string(), host.to_string())).collect();

@@ -8,6 +8,7 @@
 //! one id.
 
 mod deadlines;
+mod merged_users;
 pub(super) mod slices;
 mod status;
 
@@ -86,23 +87,12 @@ impl ErasureService {
         let latest = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
         let asked =
             if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at.min(latest) };
-        let derive_id = |asked| ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
-        let id = derive_id(asked);
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let erased_at = users::read::read_erased_at(user.shard.group.reader(), &user.key)?;
-        let erase = UserErasure {
-            receipt_hash: id.hash(),
-            holder_hash: id.holder_hash(&user.key),
-            is_trainable: self.is_trainable(&user)?,
-            is_move: false,
-            deadline_days: self
-                .context
-                .resolve_law(caller.home(), &caller.location)
-                .policy
-                .limits
-                .get(LimitKind::ErasureDays),
-            earlier_receipt: erased_at.map(|at| derive_id(at).hash()),
-        };
+        let law = self.context.resolve_law(caller.home(), &caller.location);
+        let (id, erase) =
+            self.prepare_erasure(&user, asked, law.policy.limits.get(LimitKind::ErasureDays))?;
+        // Only the token of a merged user would open that user's slices.
+        let unreached = self.erase_merged_users(&user, &erase, asked).await?;
         let log_index = self.erase_rows(&user, &erase, asked).await?;
         let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
         let (group, reader) = (user.shard.group.id(), user.shard.group.reader());
@@ -114,9 +104,11 @@ impl ErasureService {
                 caller.token.as_ref(),
             );
         }
+        let not_asked =
+            not_asked.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?;
+        let not_asked = not_asked.into_iter().chain(unreached.into_iter().map(String::from));
         let receipt = v1::ErasureReceipt {
-            not_asked: not_asked
-                .map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?,
+            not_asked: BTreeSet::from_iter(not_asked).into_iter().collect(),
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
             ..v1::ErasureReceipt::default()
@@ -129,8 +121,8 @@ impl ErasureService {
         })
     }
 
-    /// Erases the rows, and waits until this replica has applied that. Returns the log index of the erasure.
-    pub(super) async fn erase_rows(
+    /// Erases the rows of one user, and waits until this replica has applied that. Returns the log index of the erasure.
+    async fn erase_rows(
         &self,
         user: &LocalUser<'_>,
         erase: &UserErasure,
@@ -147,7 +139,7 @@ impl ErasureService {
         let (committed, _) = self.users.propose_with_retry(shard, build).await?;
         shard
             .group
-            .wait_applied(committed.log_index, self.context.time_limits.read_timeout)
+            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
             .await?;
         Ok(committed.log_index)
     }

@@ -208,7 +208,9 @@ impl ErasureService {
             earlier_receipt: None,
             deadline_days: 0,
         };
-        self.erase_rows(user, &erase, UnixMillis(request.asked_ms)).await.map(|_| ())
+        let asked = UnixMillis(request.asked_ms);
+        self.erase_merged_users(user, &erase, asked).await?;
+        self.erase_rows(user, &erase, asked).await.map(|_| ())
     }
 }
 

@@ -80,7 +80,7 @@ fn instruction_to_event(
     })
 }
 
-fn error_to_failure(error: RecordError) -> Failure {
+pub(super) fn error_to_failure(error: RecordError) -> Failure {
     match error {
         RecordError::Failed(failure) => failure,
         RecordError::NoQuorum => {

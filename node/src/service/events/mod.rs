@@ -10,6 +10,7 @@ mod buffered;
 mod from_abroad;
 mod import;
 mod store;
+mod tallies;
 mod visitor_instructions;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
+use tokio::time::timeout;
 use tonic::{Request, Response};
 
 pub use self::import::ImportService;
@@ -95,6 +97,8 @@ pub struct EventService {
     pub(crate) revisions: Arc<RevisionTracker>,
     /// Events whose group lacks a quorum.
     pub(crate) buffer: Arc<EventBuffer>,
+    /// The served lists that no group has counted yet.
+    pub(crate) unsent_lists: tallies::UnsentLists,
     pub(crate) offload: BlockingExecutor,
     /// Tells the time of events and of buffered batches.
     pub(crate) clock_monitor: ClockMonitor,
@@ -114,10 +118,20 @@ impl Events for EventService {
         request: Request<v1::RecordEventsRequest>,
     ) -> RpcResult<v1::RecordEventsResponse> {
         let (caller, request) = self.context.accept(request)?;
-        let mut batch = validate::validate_events(request)?;
+        if caller.verified.is_none() {
+            return Ok(Response::new(self.record_guest_events(&caller, request).await?));
+        }
+        let mut batch = validate::validate_events(request.clone())?;
         let errors = std::mem::take(&mut batch.errors);
         let mut response = self.record_events(&caller, batch).await?;
         response.errors.extend(errors);
+        // The events are safe. If the report misses them, sending them again would only find duplicates.
+        if response.accepted > 0 {
+            let counted = self.count_reactions(&request.events, &response.errors);
+            if !matches!(timeout(self.context.time_limits.read_timeout, counted).await, Ok(Ok(_))) {
+                tracing::debug!("the report may miss some reactions");
+            }
+        }
         Ok(Response::new(response))
     }
 }
@@ -164,7 +178,7 @@ impl EventService {
             facts = self.add_stored_facts(&pending, newest)?;
             decision = decide_with(&law, &facts);
         }
-        self.users.log_decision("events", caller, &facts, &decision)?;
+        self.users.log_events(caller, &facts, &decision)?;
         match self.store_events(caller, &law, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),
@@ -301,6 +315,7 @@ fn build_response(
         stored: placement.to_string(),
         revision,
         errors: Vec::new(),
+        home_edge: None,
     }
 }
 

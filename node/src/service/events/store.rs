@@ -1,6 +1,7 @@
 //! Turns events into the commands that a decision allows, and proposes them.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
@@ -13,6 +14,7 @@ use futures::future::poll_immediate;
 use tokio::time::timeout;
 
 use super::{EventService, PendingEvents, RecordError};
+use crate::service::UserShard;
 use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
 use crate::users::{
     CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, UserEvent,
@@ -121,7 +123,8 @@ impl EventService {
             let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
             shard.builder.record_instructions(shard.group.reader(), &pending.key, events, when)
         };
-        self.propose_events_with_retry(pending, build, CommandOutcome::decode).await
+        self.propose_events_with_retry((shard, pending.timeout), build, CommandOutcome::decode)
+            .await
     }
 
     /// Divides events into the commands that store them. Before this replica of the catalog is confirmed, it may lack
@@ -156,8 +159,9 @@ impl EventService {
                     CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() },
                 )
             };
-            let part =
-                self.propose_events_with_retry(pending, build, CommandOutcome::decode).await?;
+            let part = self
+                .propose_events_with_retry((shard, pending.timeout), build, CommandOutcome::decode)
+                .await?;
             add_outcome(&mut stored, &part);
         }
         Ok(stored)
@@ -185,8 +189,13 @@ impl EventService {
                     },
                 )
             };
-            let part =
-                self.propose_events_with_retry(pending, build, decode_anonymous_outcome).await?;
+            let part = self
+                .propose_events_with_retry(
+                    (shard, pending.timeout),
+                    build,
+                    decode_anonymous_outcome,
+                )
+                .await?;
             add_outcome(&mut stored, &part);
         }
         let applied = &mut stored.0;
@@ -199,21 +208,18 @@ impl EventService {
     /// Proposes the command that `build` returns for each attempt. The command is stale if another command opened the
     /// day before it, if the day has ended, or if the user was erased. This replica then catches up, and the command is
     /// built again.
-    async fn propose_events_with_retry(
+    pub(super) async fn propose_events_with_retry(
         &self,
-        pending: &PendingEvents<'_>,
+        (shard, within): (&UserShard, Duration),
         build: impl Fn(usize) -> Result<Pinned<Bytes>, CommandBuildError>,
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         for attempt in 0..BUILD_ATTEMPTS_MAX {
             let command = build(attempt).map_err(Failure::from)?;
-            match self.propose_events(pending, &command, decode).await {
+            match self.propose_events((shard, within), &command, decode).await {
                 Err(RecordError::Failed(failure)) if failure.kind == ErrorKind::Stale => {
-                    let caught_up = pending
-                        .shard
-                        .group
-                        .read_barrier(self.context.time_limits.read_timeout)
-                        .await;
+                    let caught_up =
+                        shard.group.read_barrier(self.context.time_limits.read_timeout).await;
                     caught_up.map_err(Failure::from)?;
                 }
                 other => return other,
@@ -224,12 +230,12 @@ impl EventService {
 
     async fn propose_events(
         &self,
-        pending: &PendingEvents<'_>,
+        (shard, within): (&UserShard, Duration),
         command: &Pinned<Bytes>,
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         let command = self.context.open_local(command)?.clone();
-        let mut proposing = pin!(pending.shard.group.propose(command, pending.timeout));
+        let mut proposing = pin!(shard.group.propose(command, within));
         if is_planted(Mutant::AcknowledgeEarly) {
             let _ = poll_immediate(&mut proposing).await;
             return Ok((CommandOutcome { accepted: 1, ..CommandOutcome::default() }, 0));

@@ -15,8 +15,6 @@ use bailiwick_net::{AnyLink, Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer}
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::future::join_all;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
@@ -24,7 +22,7 @@ use tokio::time::{Instant, timeout};
 use super::ScanQueue;
 use crate::control::ControlState;
 use crate::crypto::UserKey;
-use crate::decision_log::{FOUND_RECORDS_MAX, find_decisions};
+use crate::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
 use crate::service::UserAccess;
 use crate::service::user_controls::time_to_rfc3339;
 use crate::users::read::{read_decision_subjects, read_unlinked_at};
@@ -89,7 +87,10 @@ impl DecisionFinder {
                 || home.parse().is_ok_and(|home| token.may_speak_for(&home))
         };
         records.retain(|(_, record)| record.at_ms >= since_ms && is_allowed(&record.home));
-        export.decisions = records.into_iter().map(decision_to_proto).collect();
+        export.decisions = records
+            .into_iter()
+            .map(|found| decision_to_proto(found, &self.users.context.log_id_key))
+            .collect();
         export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
         Ok(())
     }
@@ -149,11 +150,14 @@ impl DecisionFinder {
     }
 }
 
-fn decision_to_proto((node, record): (&NodeId, DecisionRecord)) -> v1::LoggedDecision {
+fn decision_to_proto(
+    (node, record): (&NodeId, DecisionRecord),
+    key: &LogIdKey,
+) -> v1::LoggedDecision {
     let pack_to_proto = |DecidedPack { pack, version, hash }| v1::PackRef { pack, version, hash };
     v1::LoggedDecision {
         at: time_to_rfc3339(UnixMillis(record.at_ms)).unwrap_or_default(),
-        log_id: URL_SAFE_NO_PAD.encode(record.log_id),
+        log_id: key.format_id(&record.log_id, &record.label),
         node: node.name.to_string(),
         operation: record.operation,
         facts: Some(v1::AppFacts {

@@ -49,19 +49,26 @@ impl UserService {
             || Failure::new(ErrorKind::Refused, "no history may go to the sender's domain");
         let FormerUser { record, reach } =
             self.read_former_user(&user).await?.ok_or_else(refused)?;
-        let mut page = if request.after.is_empty() {
-            interests_to_page(record.interests)
-        } else {
-            HistoryPage::default()
-        };
-        let rows =
-            self.scan_events(&user, move |events| events.read_by_row(&request.after)).await?;
-        let rows = self.context.open_local(&rows)?;
-        page.events = rows.events.iter().map(|event| event.to_row().encode_to_vec()).collect();
-        page.next.clone_from(&rows.next);
+        let page = self.read_history_page(&user, record.interests, request.after).await?;
         Ok(RpcReply::exported(
             &MovingHistory::new(page, &reach, from.domain()).ok_or_else(refused)?,
         ))
+    }
+
+    /// Reads the events after a position. The first page also has the interests.
+    pub(super) async fn read_history_page(
+        &self,
+        user: &LocalUser<'_>,
+        interests: DeclaredInterests,
+        after: Vec<u8>,
+    ) -> Result<HistoryPage, Failure> {
+        let mut page =
+            if after.is_empty() { interests_to_page(interests) } else { HistoryPage::default() };
+        let rows = self.scan_events(user, move |events| events.read_by_row(&after)).await?;
+        let rows = self.context.open_local(&rows)?;
+        page.events = rows.events.iter().map(|event| event.to_row().encode_to_vec()).collect();
+        page.next.clone_from(&rows.next);
+        Ok(page)
     }
 
     pub(in crate::service) async fn erase_former_user(
@@ -83,7 +90,7 @@ impl UserService {
         Ok(RpcReply::exported(&FormerErasureAnswer { had_user }))
     }
 
-    async fn build_handover(
+    pub(super) async fn build_handover(
         &self,
         user: &LocalUser<'_>,
         new_home: &DomainId,

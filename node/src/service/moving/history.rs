@@ -1,4 +1,4 @@
-//! Fetches a user's events and interests from a former home, and stores those that the new law links.
+//! Fetches a user's events and interests from a former home or a guest, and stores those that the new law links.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,9 @@ use prost::Message as _;
 
 use super::{UserMove, unfinished_move, unreadable_answer};
 use crate::blobs::sha256_of;
+use crate::service::user::access::LocalUser;
 use crate::users::read::EventReader;
-use crate::users::{CommandTime, EventKind, UserClaim, UserEvent, UserRecord};
+use crate::users::{CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord};
 
 const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";
@@ -33,11 +34,48 @@ pub(super) struct MovedHistory {
     pub(super) left_behind: BTreeSet<&'static str>,
 }
 
+/// The place from which a history comes.
+#[derive(Clone, Copy)]
+pub(super) enum HistorySource<'a> {
+    FormerHome(&'a DomainId),
+    /// Another user of this domain, with the interests and the decision of that user.
+    Guest(&'a LocalUser<'a>, &'a DeclaredInterests, &'a Decision),
+}
+
 impl UserMove<'_> {
+    /// Returns the next page. Of a guest's, it has only what the guest's own law and choices link.
+    async fn fetch_page(
+        &self,
+        source: HistorySource<'_>,
+        after: Vec<u8>,
+        moved: &mut MovedHistory,
+    ) -> Result<HistoryPage, Failure> {
+        let (guest, interests, decision) = match source {
+            HistorySource::FormerHome(domain) => {
+                let request = self.build_request(after);
+                let page = self.client.ask_domain(domain, RpcMethod::UserHistory, &request).await;
+                return page.ok_or_else(|| unfinished_move(domain));
+            }
+            HistorySource::Guest(guest, interests, decision) => (guest, interests, decision),
+        };
+        let may_keep = decision.trace.storable_signals.contains(Signal::Explicit);
+        let kept = if may_keep { interests.clone() } else { DeclaredInterests::default() };
+        moved.left_behind.extend((kept != *interests).then_some(NOT_LINKED));
+        let mut page = self.service.read_history_page(guest, kept, after).await?;
+        for row in std::mem::take(&mut page.events) {
+            let event = decode_event(&row)?;
+            match self.service.events.place_event(decision, &event) {
+                EventPlacement::Linked(_) => page.events.push(row),
+                _ => moved.left_behind.extend((!event.kind.is_instruction()).then_some(NOT_LINKED)),
+            }
+        }
+        Ok(page)
+    }
+
     /// `chosen_at` is the time of the user's last choice at the former home. Interests have no time of their own.
     pub(super) async fn fetch_history(
         &self,
-        domain: &DomainId,
+        source: HistorySource<'_>,
         chosen_at: UnixMillis,
     ) -> Result<MovedHistory, Failure> {
         let (mut moved, mut next) = (MovedHistory::default(), Some(Vec::new()));
@@ -55,7 +93,7 @@ impl UserMove<'_> {
             self.service.context.require_policy_lease()?;
             if logged.replace(facts) != Some(facts) {
                 self.service.users.log_user_decision(
-                    "move",
+                    if matches!(source, HistorySource::Guest(..)) { "merge" } else { "move" },
                     Some(self.user.key),
                     (&stored.home, &stored.home),
                     &facts,
@@ -66,9 +104,7 @@ impl UserMove<'_> {
                 moved.left_behind.insert(NOT_LINKED);
                 break;
             }
-            let request = self.build_request(after);
-            let page = self.client.ask_domain(domain, RpcMethod::UserHistory, &request).await;
-            let page: HistoryPage = page.ok_or_else(|| unfinished_move(domain))?;
+            let page = self.fetch_page(source, after, &mut moved).await?;
             let has_interests = [&page.categories, &page.creators, &page.languages]
                 .iter()
                 .any(|own| !own.is_empty());
@@ -100,8 +136,7 @@ impl UserMove<'_> {
         let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let mut selected = Vec::new();
         for row in &page.events {
-            let mut event =
-                UserEvent::from_row(&EventRow::decode(row.as_slice()).map_err(unreadable_answer)?)?;
+            let mut event = decode_event(row)?;
             let is_linked = matches!(
                 self.service.events.place_event(decision, &event),
                 EventPlacement::Linked(_)
@@ -163,4 +198,8 @@ impl UserMove<'_> {
             || shard.builder.put_interests(shard.group.reader(), &self.user.key, &joined, when);
         self.service.users.propose_with_retry(shard, build).await.map(|_| None)
     }
+}
+
+fn decode_event(row: &[u8]) -> Result<UserEvent, Failure> {
+    Ok(UserEvent::from_row(&EventRow::decode(row).map_err(unreadable_answer)?)?)
 }

@@ -7,6 +7,7 @@
 mod erasure;
 mod former_home;
 mod history;
+mod merge;
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use bailiwick_proto::store::ConsentRow;
 use bailiwick_proto::{v1, validate};
 use futures::future::join_all;
 
-use self::history::MovedHistory;
+use self::history::{HistorySource, MovedHistory};
 use super::caller::VerifiedCaller;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
@@ -75,8 +76,12 @@ impl UserService {
             handovers.extend((!handover.fingerprint.is_empty()).then_some((domain, handover)));
         }
         if handovers.is_empty() && !answer.unreachable.is_empty() {
+            let mend = match caller.require_token()?.server_key {
+                Some(_) => "a server key opens no user of another domain",
+                None => "try again later",
+            };
             let words = format!(
-                "nothing has moved, since these domains did not answer: {}; try again later",
+                "nothing has moved, since these domains did not answer: {}; {mend}",
                 answer.unreachable.join(", ")
             );
             return Err(Failure::new(ErrorKind::Unavailable, words));
@@ -209,7 +214,10 @@ impl UserMove<'_> {
         let moved = match (handover.has_history, handover.is_in_reach) {
             (false, _) => MovedHistory::default(),
             (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
-            (true, true) => self.fetch_history(domain, UnixMillis(handover.asked_ms)).await?,
+            (true, true) => {
+                self.fetch_history(HistorySource::FormerHome(domain), UnixMillis(handover.asked_ms))
+                    .await?
+            }
         };
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {

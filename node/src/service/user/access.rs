@@ -225,7 +225,7 @@ impl UserAccess {
             let committed = shard.group.propose(command, limits.write_timeout).await?;
             match CommandOutcome::decode(&committed.outcome) {
                 Err(refused) if refused.code == UsersRefusal::Erased => {
-                    shard.group.read_barrier(limits.read_timeout).await?;
+                    shard.group.read_barrier(limits.write_timeout).await?;
                 }
                 outcome => return Ok((committed, outcome?)),
             }

@@ -3,11 +3,13 @@
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, SaltRow, UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, SaltRow, TallyChange,
+    UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::tallies::add_tally;
 use crate::cluster::clock_monitor::RIGHT_CLOCK_SKEW_MS_MAX;
 use crate::crypto::{DEFAULT_TENANT, DataKey};
 use crate::users::rows::command_batch::CommandBatch;
@@ -37,7 +39,7 @@ pub(in crate::users) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let events = open_events(batch, change, &salt)?;
+    let (events, tallies) = open_body(batch, change, &salt)?;
     delete_expired_marks(batch, day);
     let mut outcome = CommandOutcome::default();
     for (event, item) in &events {
@@ -54,6 +56,14 @@ pub(in crate::users) fn apply(
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
             count_pairs(batch, (day, now), &salt, event)?;
+        }
+    }
+    for tally in &tallies {
+        if tally.mark.is_empty() || insert_mark(batch, day, &tally.mark)? {
+            outcome.accepted += 1;
+            add_tally(batch, &salt, tally)?;
+        } else {
+            outcome.duplicates += 1;
         }
     }
     Ok(outcome)
@@ -136,20 +146,27 @@ fn salt_for_day(
     Ok(salt)
 }
 
-fn open_events(
+/// The events of a command with their items, and its tallies.
+type OpenBody = (Vec<(AggregateEvent, ItemId)>, Vec<TallyChange>);
+
+fn open_body(
     batch: &CommandBatch<'_, '_>,
     change: &AggregateEvents,
     salt: &DataKey,
-) -> Result<Vec<(AggregateEvent, ItemId)>, ApplyError> {
+) -> Result<OpenBody, ApplyError> {
     let sealed =
         change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
     let plain = salt.open_body(&batch.cipher.day_context(change.day), sealed)?;
     let body = AggregateBody::decode(plain.as_slice())
         .map_err(|_| CommandRefusal::malformed("the events could not be read"))?;
     check_event_count(body.events.len())?;
+    // A replica of an earlier release would skip the field.
+    let tallies =
+        if batch.log_version() >= LogVersion::ELEVENTH { body.tallies } else { Vec::new() };
+    check_event_count(tallies.len())?;
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
-    Ok(checked.collect::<Result<_, CommandRefusal>>()?)
+    Ok((checked.collect::<Result<_, CommandRefusal>>()?, tallies))
 }
 
 fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {

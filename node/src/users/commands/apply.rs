@@ -4,8 +4,8 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange, SliceNote,
-    SlicesRow, TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
+    ConsentChange, ConsentRow, InterestsRow, LinkedEvents, MergedRow, PersonBody, PersonChange,
+    SliceNote, SlicesRow, TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
 };
 use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
@@ -24,6 +24,8 @@ use crate::users::rows::tombstone::{ErasureRecord, tombstone_key};
 
 /// The most domains that may hold a slice of one user.
 const SLICES_MAX: usize = 256;
+/// The newest guests that an account remembers.
+const GUESTS_MAX: usize = 1000;
 
 /// Decodes a command, and checks that this version knows its format and tenant.
 pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
@@ -134,6 +136,10 @@ fn change_user(
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
         Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
         Body::Slice(note) => record_slice(batch, &user, &writer.key, &note),
+        Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
+            record_merge(batch, &writer, others)
+        }
+        Body::Merged(_) => Err(missing()),
         Body::Events(_) => Ok(CommandOutcome::default()),
     }?;
     writer.finish(batch).map(|()| outcome)
@@ -268,4 +274,25 @@ fn record_slice(
     }
     batch.put_sealed(key, at, &row)?;
     Ok(CommandOutcome::default())
+}
+
+/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account.
+fn record_merge(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    others: MergedRow,
+) -> Result<CommandOutcome, ApplyError> {
+    others
+        .account
+        .iter()
+        .chain(&others.guests)
+        .try_for_each(|key| parse_user_key(key).map(drop))?;
+    let at = writer.row_key(UsersRowKind::Merged);
+    let MergedRow { account, mut guests, .. } =
+        batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    guests.retain(|guest| !others.guests.contains(guest));
+    guests.extend(others.guests);
+    guests.drain(..guests.len().saturating_sub(GUESTS_MAX));
+    let row = MergedRow { format: FORMAT, account: account.or(others.account), guests };
+    batch.put_sealed(&writer.key, at, &row).map(|()| CommandOutcome::default())
 }

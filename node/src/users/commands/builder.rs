@@ -14,8 +14,8 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, ErasePerson, Expire, LinkedEvents, NoteErased,
-    PersonBody, PersonChange, SliceNote, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvent, AggregateEvents, ErasePerson, Expire, LinkedEvents, MergedRow,
+    NoteErased, PersonBody, PersonChange, SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::store::reader::StateReader;
 use bailiwick_raft::types::LogVersion;
@@ -217,6 +217,20 @@ impl CommandBuilder {
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
+    /// Records that the user was merged with others.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_merge(
+        &self,
+        reader: &StateReader,
+        user: &UserKey,
+        others: MergedRow,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Merged(others), when)
+    }
+
     /// Erases all data of the user. The builder reads nothing: the erasure covers all rows that exist when it
     /// is applied.
     ///
@@ -307,12 +321,43 @@ impl CommandBuilder {
             erasure.is_erased_after(asked_at)
                 || erasure.covers_event(event, LogVersion::NEWEST, has)
         };
+        self.build_aggregate(reader, now, |salt| {
+            let remaining = events.iter().filter(|event| !is_erased(event));
+            let events =
+                remaining.map(|event| anonymize_event(salt, user, event, counting)).collect();
+            AggregateBody { events, tallies: Vec::new() }
+        })
+    }
+
+    /// Adds to the cells of the report. The command has each mark only as a hash under the day's salt.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_tallies(
+        &self,
+        reader: &StateReader,
+        tallies: &[TallyChange],
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_aggregate(reader, now, |salt| {
+            let mut tallies = tallies.to_vec();
+            for tally in tallies.iter_mut().filter(|tally| !tally.mark.is_empty()) {
+                tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
+            }
+            AggregateBody { events: Vec::new(), tallies }
+        })
+    }
+
+    fn build_aggregate(
+        &self,
+        reader: &StateReader,
+        now: UnixMillis,
+        build_body: impl FnOnce(&DataKey) -> AggregateBody,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
         let day =
             day_of(now).ok_or_else(|| CommandRefusal::malformed("the time is before 1970"))?;
         let (salt, wrapped) = self.get_or_create_salt(reader, day)?;
-        let remaining = events.iter().filter(|event| !is_erased(event));
-        let events = remaining.map(|event| anonymize_event(&salt, user, event, counting)).collect();
-        let plain = AggregateBody { events }.encode_to_vec();
+        let plain = build_body(&salt).encode_to_vec();
         let context = self.cipher.day_context(day);
         let body = salt.seal_body(self.entropy.as_ref(), &context, &plain)?;
         let change = AggregateEvents { day, salt: Some(wrapped), body: Some(body) };

@@ -49,7 +49,7 @@ pub(super) fn apply(
             progress.outcome.is_unfinished = true;
             break;
         }
-        // A user who can't be read stops nobody else.
+        // A user who can't be read does not stop the others.
         batch.try_part(|batch| expire_user(batch, &user, (limits, now), &mut progress))?;
     }
     for key in &change.rows {

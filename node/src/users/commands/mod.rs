@@ -6,6 +6,7 @@ pub(super) mod builder;
 pub(super) mod erase;
 mod event_rows;
 mod expire;
+mod tallies;
 mod undo;
 pub(super) mod user_events;
 mod user_writer;

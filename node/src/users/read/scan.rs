@@ -111,7 +111,7 @@ impl ScannedUser<'_> {
     }
 }
 
-/// Lists the keys of the tombstones, erasures and counters that are past the times of `limits`.
+/// Lists the keys of the tombstones, erasures, counters and tallies that are past the times of `limits`.
 ///
 /// # Errors
 /// [`UserReadError`].
@@ -120,9 +120,13 @@ pub fn list_expired_rows(
     limits: &Expire,
 ) -> Result<Vec<Vec<u8>>, UserReadError> {
     let mut found = Vec::new();
-    for kind in
-        [UsersRowKind::Tombstone, UsersRowKind::Erasure, UsersRowKind::Counter, UsersRowKind::Pair]
-    {
+    for kind in [
+        UsersRowKind::Tombstone,
+        UsersRowKind::Erasure,
+        UsersRowKind::Counter,
+        UsersRowKind::Pair,
+        UsersRowKind::Tally,
+    ] {
         let rows = scan_all(reader, &kind.row_key(DEFAULT_TENANT, &[]))?;
         found.extend(
             rows.iter()

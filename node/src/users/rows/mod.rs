@@ -13,4 +13,5 @@ mod packed_texts;
 pub(super) mod profile;
 pub(super) mod row_cipher;
 pub mod schema;
+pub(in crate::users) mod tally;
 pub(super) mod tombstone;

@@ -1,7 +1,8 @@
 //! The schema of a users group: all kinds of rows.
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_proto::store::{CounterRow, ErasureRow, Expire, TombstoneRow};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{CounterRow, ErasureRow, Expire, TallyRow, TombstoneRow};
 
 use super::row_cipher::decode_row;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
@@ -60,11 +61,16 @@ pub enum UsersRowKind {
     Erasure = b'r',
     /// -> `ScanRow`, in plain text.
     Scan = b'x',
+    /// user -> `MergedRow`*
+    Merged = b'j',
+    /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The rows of
+    /// experiments have the day 0.
+    Tally = b'y',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 19] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -82,6 +88,8 @@ impl UsersRowKind {
         Self::Tombstone,
         Self::Erasure,
         Self::Scan,
+        Self::Merged,
+        Self::Tally,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -97,6 +105,7 @@ impl UsersRowKind {
             | Self::Slices
             | Self::Event
             | Self::Bucket
+            | Self::Merged
             | Self::ItemUser => true,
             Self::Counter
             | Self::Pair
@@ -104,6 +113,7 @@ impl UsersRowKind {
             | Self::Mark
             | Self::Tombstone
             | Self::Erasure
+            | Self::Tally
             | Self::Scan => false,
         }
     }
@@ -186,6 +196,8 @@ roots! {
     SaltRow: "a salt row",
     TombstoneRow: "a tombstone",
     ErasureRow: "an erasure's row",
+    MergedRow: "a row of merged users",
+    TallyRow: "a tally",
 }
 
 /// Returns whether a row that belongs to no living user is past its time.
@@ -199,6 +211,9 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
         }
         Some(UsersRowKind::Counter | UsersRowKind::Pair) => decode_row(value)
             .is_ok_and(|row: CounterRow| row.people == 0 && row.at_ms < limits.counters_before_ms),
+        Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
+            i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
+        }),
         _ => false,
     }
 }

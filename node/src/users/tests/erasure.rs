@@ -12,6 +12,8 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use crate::users::rows::schema::UsersRowKind;
+use bailiwick_proto::store::MergedRow;
+
 use crate::users::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 use crate::users::*;
 
@@ -134,6 +136,12 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     replica.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
+    if written_by >= LogVersion::ELEVENTH {
+        let guests = vec![test_user_key("guest").as_bytes().to_vec()];
+        let merged = MergedRow { guests, ..MergedRow::default() };
+        let command = replica.builder.record_merge(&replica.reader(), &alice, merged, NOW.into());
+        apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
+    }
     let of_alice = |replica: &UsersReplica| -> Vec<UsersRowKind> {
         let rows = replica.all_rows();
         let theirs = rows.iter().filter(|row| row.key.windows(32).any(|w| w == alice.as_bytes()));

@@ -10,12 +10,12 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use serde_json::{Value, json};
 
 use super::HttpResult;
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::http::api::HttpInput;
 use crate::http::response::to_json_response;
+use crate::http::sparse_json::write_without_nulls;
 use crate::state::RouterState;
 
 const EVENTS_PER_CHUNK: usize = 1000;
@@ -39,14 +39,10 @@ impl UnsentEvents {
             let answer: v1::ExportResponse = self.state.forward(&self.admitted, &request).await?;
             (self.page, self.next_page) = (answer.events.into_iter(), answer.next_page);
         }
-        let mut text = String::new();
+        let mut text = Vec::new();
         for event in self.page.by_ref().take(EVENTS_PER_CHUNK) {
-            let mut event = json!(event);
-            if let Value::Object(fields) = &mut event {
-                fields.retain(|_, value| !value.is_null());
-            }
-            text += std::mem::replace(&mut self.separator, ",");
-            text += &event.to_string();
+            text.extend(std::mem::replace(&mut self.separator, ",").bytes());
+            text.extend(write_without_nulls(&event)?);
         }
         Ok(Some((text.into(), self)))
     }

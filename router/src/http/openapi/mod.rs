@@ -1,5 +1,7 @@
 //! The OpenAPI 3.1 document, generated from the table of operations, the message schemas and `notes.toml`.
 
+mod presence;
+
 use std::sync::LazyLock;
 
 use bailiwick_proto::failure::ErrorBody;
@@ -8,6 +10,10 @@ use http::StatusCode;
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
+
+const USER_HEADERS: [&str; 4] =
+    ["X-User", "X-User-Home", "X-User-Age-Band", "X-User-Age-Assurance"];
+const PLACE_HEADERS: [&str; 2] = ["X-Client-Jurisdiction", "X-Client-Address"];
 
 /// Returns a part of the notes. A test checks that every operation has its own.
 fn read_note(pointer: &str) -> Value {
@@ -31,38 +37,29 @@ fn merge_note(value: Value, note: Value) -> Value {
     }
 }
 
-/// Lets the fields of requests be `null`, as their reader does.
-fn allow_null_in_requests(mut schemas: Map<String, Value>) -> Value {
-    // Answers have filters too, so their schemas allow new fields.
-    let requests = schemas.iter_mut().filter_map(|(name, schema)| {
-        let is_filter = ["Filter", "AttributeCondition"].contains(&name.as_str());
-        (is_filter || schema.get("additionalProperties").is_some()).then_some(schema)
-    });
-    let fields =
-        requests.filter_map(|schema| schema.get_mut("properties")?.as_object_mut()).flatten();
-    for kind in
-        fields.filter_map(|(_, field)| field.get_mut("type")).filter(|kind| kind.is_string())
-    {
-        *kind = json!([kind.take(), "null"]);
-    }
-    schemas.into()
-}
-
 /// Builds the OpenAPI document.
 #[must_use]
 pub fn build_document() -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();
     let mut schemas = settings.into_generator();
-    let mut paths: Map<String, Value> = Map::new();
+    let (mut paths, mut uploads) = (Map::new(), Map::new());
     for operation in Operation::ALL {
+        if operation.body_kind() == BodyKind::Lines {
+            let schema =
+                json!({ "type": "array", "items": operation.request_schema(&mut schemas) });
+            let description = "An array, or one JSON object a line with any content type.";
+            let content = json!({ "application/json": { "schema": schema } });
+            let body = json!({ "description": description, "required": true, "content": content });
+            uploads.insert(operation.name().to_owned(), body);
+        }
         let entry = describe_operation(operation, &mut schemas);
         let path = paths.entry(operation.path()).or_insert_with(|| json!({}));
         if let Some(methods) = path.as_object_mut() {
             methods.insert(operation.method().as_str().to_ascii_lowercase(), entry);
         }
     }
-    let schemas = allow_null_in_requests(schemas.take_definitions(true));
+    let schemas = presence::mark_presence(schemas.take_definitions(true));
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -74,8 +71,9 @@ pub fn build_document() -> Value {
         "paths": paths,
         "components": {
             "schemas": merge_note(schemas, read_note("/schemas")),
+            "requestBodies": uploads,
             "securitySchemes": {
-                "bearer": { "type": "http", "scheme": "bearer", "bearerFormat": "JWT" },
+                "bearer": { "type": "http", "scheme": "bearer", "description": "A user's token (JWT), or a server key." },
             },
         },
     })
@@ -93,7 +91,8 @@ fn describe_operation(operation: Operation, schemas: &mut SchemaGenerator) -> Va
         BodyKind::Nothing => None,
         BodyKind::Message => {
             let schema = operation.request_schema(schemas);
-            Some(json!({ "application/json": { "schema": schema, "example": example } }))
+            let content = json!({ "application/json": { "schema": schema, "example": example } });
+            Some(json!({ "content": content }))
         }
         BodyKind::Lines => {
             let schema = json!({
@@ -103,11 +102,16 @@ fn describe_operation(operation: Operation, schemas: &mut SchemaGenerator) -> Va
             });
             // Some tools can't write NDJSON, and the router takes lines of any type.
             let lines = json!({ "schema": schema, "example": example });
-            Some(json!({ "application/x-ndjson": lines, "text/plain": lines }))
+            // Generators refuse these two types. They follow `$ref` to the array, and ignore what stands beside it.
+            // That part stays for the readers of earlier releases, and for the reference page.
+            Some(json!({
+                "$ref": format!("#/components/requestBodies/{}", operation.name()),
+                "content": { "application/x-ndjson": lines, "text/plain": lines },
+            }))
         }
     };
-    if let (Some(content), Some(fields)) = (body, entry.as_object_mut()) {
-        fields.insert("requestBody".to_owned(), json!({ "content": content }));
+    if let (Some(body), Some(fields)) = (body, entry.as_object_mut()) {
+        fields.insert("requestBody".to_owned(), body);
     }
     merge_note(entry, read_note(&format!("/operations/{}", operation.name())))
 }
@@ -146,7 +150,16 @@ fn describe_parameters(operation: Operation) -> Vec<Value> {
     let variable =
         operation.path().split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
     let query = operation.query_parameters().iter().map(|name| (*name, "query"));
-    let headers = ["Sec-GPC", "X-Request-Timeout-Ms"].map(|name| (name, "header"));
+    let is_for_user = matches!(
+        operation,
+        Operation::Recommend | Operation::RecordEvents | Operation::CreateToken
+    ) || operation.grpc_service().ends_with(".Person");
+    let has_place =
+        is_for_user || matches!(operation, Operation::RecommendBatch | Operation::ListEdges);
+    let headers = (USER_HEADERS.iter().filter(|_| is_for_user))
+        .chain(PLACE_HEADERS.iter().filter(|_| has_place))
+        .chain(&["Sec-GPC", "X-Request-Timeout-Ms"])
+        .map(|name| (*name, "header"));
     let describe = |(name, place): (&str, &str)| {
         let schema = json!({ "type": "string" });
         let plain =
@@ -159,6 +172,7 @@ fn describe_parameters(operation: Operation) -> Vec<Value> {
 /// Lists the scopes of an operation. A bearer token needs one of them.
 fn describe_security(operation: Operation) -> Value {
     match operation.access_rule() {
+        AccessRule::Public => json!([{}]),
         AccessRule::Open(scope) => json!([{}, { "bearer": [scope.as_str()] }]),
         AccessRule::Token => json!([{ "bearer": [] }]),
         AccessRule::Scoped(scopes) => {
@@ -200,6 +214,14 @@ mod tests {
         }
         let described: usize = paths.values().map(|path| path.as_object().unwrap().len()).sum();
         assert_eq!(described, Operation::ALL.len());
+    }
+
+    #[test]
+    fn the_clients_are_generated_from_this_document() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/openapi.json");
+        let kept: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        let mend = "curl -s 127.0.0.1:8080/openapi.json | python3 -m json.tool --indent 1 > clients/openapi.json";
+        assert!(kept == build_document(), "start `dev`, and run: {mend}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
 use super::RecommendService;
-use super::caller::VerifiedCaller;
+use crate::service::caller::VerifiedCaller;
 
 /// The prefix that separates these hashes from all others.
 const HASH_PREFIX: &[u8] = b"bailiwick exploration 1";

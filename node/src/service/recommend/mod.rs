@@ -1,5 +1,9 @@
 //! Recommendations: verifies the caller, resolves the law, reads the consent, decides, and ranks the items.
 
+mod batch;
+mod exploration_seed;
+pub(super) mod label;
+
 use std::sync::Arc;
 
 use bailiwick_auth::TokenScope;
@@ -7,10 +11,11 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
+    ApplicableLaw, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
 };
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
@@ -23,7 +28,8 @@ use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
-use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess};
+use super::user_controls::time_to_rfc3339;
+use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::catalog::ItemCatalog;
 use crate::config::RankingConfig;
 use crate::control::ControlState;
@@ -33,6 +39,11 @@ use crate::recommend::{
     recommend_items, unmet_constraints_to_proto,
 };
 use crate::users::{UserRecord, release_popular_items};
+
+/// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
+const FEED_LIFE_MS: i64 = DAY_MS;
+/// The same for other lists, whose law depends on the hour.
+const MESSAGE_LIFE_MS: i64 = 10 * 60 * 1000;
 
 /// The place where the stored profile was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +78,8 @@ pub struct RecommendService {
     pub(crate) control: Arc<ControlState>,
     pub(crate) catalog: Arc<ItemCatalog>,
     pub(crate) items: Arc<CatalogService>,
+    /// Counts the lists for the report.
+    pub(crate) events: Arc<EventService>,
     pub(crate) page_key: PageKey,
     /// The counts that this domain releases.
     pub(crate) popularity_cache: PopularityCache,
@@ -83,6 +96,14 @@ impl Recommendations for RecommendService {
         let (caller, request) = self.context.accept(request)?;
         Ok(Response::new(self.recommend_for(&caller, request).await?))
     }
+
+    async fn recommend_batch(
+        &self,
+        request: Request<v1::RecommendBatchRequest>,
+    ) -> RpcResult<v1::RecommendBatchResponse> {
+        let (caller, batch) = self.context.accept(request)?;
+        Ok(Response::new(self.answer_batch(&caller, batch).await?))
+    }
 }
 
 impl RecommendService {
@@ -97,7 +118,7 @@ impl RecommendService {
             caller.require_scope(TokenScope::Recommend)?;
         }
         let asked = self.is_exploration_enabled().then(|| request.clone());
-        let query = validate::validate_recommend_request(request)?;
+        let mut query = validate::validate_recommend_request(request)?;
         self.revisions.wait_for(query.revision.as_deref()).await?;
         let check = || check_against_catalog(&query, &self.catalog.view());
         if check().is_err() {
@@ -114,14 +135,21 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
-        let log_id = self.users.log_decision("recommend", caller, &facts, &decision)?;
+        let list = self.label_list(caller, &query.row, &law, &decision)?;
+        let (log_id, text_id) =
+            self.users.log_list(caller, &facts, &decision, (list.nonce, &list.label))?;
+        query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
         let RankedResponse { response: mut answer, floors_unmet, explored } =
             self.rank_items(caller, (&query, shown), &user, &decision, record.as_ref(), draws)?;
         self.users.log_explored(&log_id, explored)?;
-        let told = decision_with_source(&decision, source, log_id.to_string());
+        let told = decision_with_source(&decision, source, text_id);
         answer.decision = Some(v1::Decision { floors_unmet, ..told });
+        answer.arm = list.name_arm();
+        if let Some(person) = list.person {
+            self.events.count_list(&list.label, person);
+        }
         answer.receipt = user.receipt;
         answer.home_edge = self.home_edge_url(law.home.domain.as_ref());
         answer.served_by = Some(self.context.served_by());
@@ -143,6 +171,8 @@ impl RecommendService {
             (_, Some(home)) if home == self.context.domain() => {
                 Ok((user.person.take(), ProfileSource::Home))
             }
+            // A server key asks in its own domain, wherever its guest is.
+            _ if caller.verified.is_none() => Ok((None, ProfileSource::Nowhere)),
             (ProfileRead::Location, Some(_))
                 if law.location.domain.as_ref() == Some(self.context.domain()) =>
             {
@@ -176,7 +206,7 @@ impl RecommendService {
         let record = record.map(|record| self.context.open_local(record)).transpose()?;
         let history = build_history(record, &user.blocked, decision.granted_signals);
         let popular = self.popular_items(decision);
-        let catalog = self.catalog.view();
+        let (catalog, now) = (self.catalog.view(), self.context.now());
         let disclosure = match decision.location_domain.as_ref() == Some(self.context.domain()) {
             true => HistoryDisclosure::Named,
             false => HistoryDisclosure::Hidden,
@@ -184,7 +214,7 @@ impl RecommendService {
         let request = RecommendationInput {
             decision,
             query,
-            now: self.context.now(),
+            now,
             location: &caller.location,
             age_min: decision.trace.age,
             history: &history,
@@ -204,7 +234,11 @@ impl RecommendService {
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page =
             ranking.has_more.then(|| self.page_key.seal_token(&shown, caller.user_identity()));
+        let life_ms =
+            if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
+        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
         let answer = v1::RecommendResponse {
+            expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
             items: items_to_proto(&ranking, &catalog, &history, disclosure, &query.include),
             row: query.row.clone(),
             next_page: next_page.flatten(),

@@ -1,0 +1,308 @@
+//! Server keys, and the tokens that they mint.
+//!
+//! A key is a small issuer. The user that it names in headers is checked as the claims of a token are. A minted token is
+//! signed by the key's domain and names the key in `iss`, so it ends when the key is revoked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
+use bailiwick_proto::edge::NamedUser;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1::ServerKey;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::digest::{SHA256, digest};
+use ring::rand::SystemRandom;
+use serde_json::{Value, json};
+
+use super::claims::TokenClaims;
+use super::header::SignedToken;
+use super::key_set::VerifyingKey;
+use super::settings::{AUDIENCE_DEFAULT, IssuerRules};
+use super::{TokenRefusal, TokenScope, TokenVerifier, VerifiedToken};
+
+/// The start of every key. Scanners for leaked secrets can look for it.
+const KEY_PREFIX: &str = "bwk_";
+const ISSUER_PREFIX: &str = "bailiwick-key:";
+
+/// The part that a server key has in a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyUse {
+    /// The key's domain. It speaks only for the users who live there.
+    pub domain: DomainId,
+    /// The key's name.
+    pub name: String,
+    /// The requests a second that a router takes from the key.
+    pub quota: u32,
+    /// The way in which the key takes part.
+    pub mode: KeyMode,
+}
+
+impl KeyUse {
+    /// Returns the failure for a user who lives in another domain.
+    #[must_use]
+    pub fn refuse_foreign_user(&self, home: &DomainId) -> Failure {
+        let words = format!(
+            "the server key is of domain {}, and this user lives in {home}: use a key of {home}",
+            self.domain
+        );
+        Failure::new(ErrorKind::Refused, words)
+    }
+}
+
+/// The way in which a server key takes part in a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyMode {
+    /// The request has the key, and names a user.
+    ForUser,
+    /// The request has the key, and names no user. The token's subject means nothing then.
+    Alone,
+    /// The request has a token that the key has minted.
+    Minted,
+}
+
+/// Returns whether a bearer's text has the form of a server key.
+#[must_use]
+pub fn is_server_key(bearer: &str) -> bool {
+    bearer.starts_with(KEY_PREFIX)
+}
+
+/// Returns the failure of a request that only a server key may send.
+#[must_use]
+pub fn refuse_without_key() -> Failure {
+    Failure::new(ErrorKind::Refused, "this needs a server key; `bailiwick key create` makes one")
+}
+
+/// Returns a new key and its hash. The key has 256 random bits, so a fast hash protects it. `None` without randomness.
+#[must_use]
+pub fn generate_server_key(domain: &DomainId) -> Option<(String, Vec<u8>)> {
+    let secret: [u8; 32] = ring::rand::generate(&SystemRandom::new()).ok()?.expose();
+    let key = format!("{KEY_PREFIX}{domain}_{}", URL_SAFE_NO_PAD.encode(secret));
+    let hash = hash_key(&key);
+    Some((key, hash))
+}
+
+fn hash_key(key: &str) -> Vec<u8> {
+    digest(&SHA256, key.as_bytes()).as_ref().to_vec()
+}
+
+/// Returns a token for the user that a key has named, with the scopes and the expiry of `user`.
+#[must_use]
+pub fn mint_user_token(
+    user: &VerifiedToken,
+    now: UnixMillis,
+    sign: impl Fn(&str) -> Vec<u8>,
+) -> String {
+    let claims = json!({
+        "iss": user.signer, "aud": AUDIENCE_DEFAULT, "azp": user.app.azp,
+        "iat": now.0 / 1000, "exp": user.expires.0 / 1000,
+        "sub": user.subject, "home": user.home,
+        "age_band": user.age_band, "age_assurance": user.age_assurance.to_string(),
+        "scope": Vec::from_iter(user.scopes.iter().map(|scope| scope.as_str())).join(" "),
+    });
+    let parts = [json!({"alg": "EdDSA", "typ": "at+jwt"}), claims];
+    let input = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    format!("{input}.{}", URL_SAFE_NO_PAD.encode(sign(&input)))
+}
+
+/// One key with the rules for what it says.
+pub(super) struct KnownServerKey {
+    record: ServerKey,
+    domain: DomainId,
+    issuer: String,
+    rules: IssuerRules,
+    pub(super) signer: Arc<VerifyingKey>,
+}
+
+impl KnownServerKey {
+    /// A record that this release can't read gives no key.
+    fn from_record(record: &ServerKey) -> Option<Self> {
+        let scopes = BTreeSet::from_iter(record.scopes.iter().filter_map(|word| word.parse().ok()));
+        let rules = IssuerRules {
+            clients: Some([(record.client.clone(), record.service.parse().ok()?)].into()),
+            users_of: Some(record.users_of.parse().ok()?),
+            default_scopes: scopes.clone(),
+            scopes: Some(scopes),
+            lifetime_s_max: TOKEN_LIFE_S_MAX,
+            ..IssuerRules::default()
+        };
+        // A name can be used again after its key was revoked.
+        let id = URL_SAFE_NO_PAD.encode(record.hash.get(..6)?);
+        Some(Self {
+            issuer: format!("{ISSUER_PREFIX}{}:{}:{id}", record.domain, record.name),
+            domain: record.domain.parse().ok()?,
+            signer: Arc::new(VerifyingKey::from_ed25519(&record.signer)),
+            record: record.clone(),
+            rules,
+        })
+    }
+
+    fn check_claims(
+        &self,
+        claims: &TokenClaims,
+        mode: KeyMode,
+        now: UnixMillis,
+    ) -> Result<VerifiedToken, TokenRefusal> {
+        if self.record.is_revoked {
+            return Err(TokenRefusal::RevokedServerKey);
+        }
+        let (domain, name, quota) =
+            (self.domain.clone(), self.record.name.clone(), self.record.quota);
+        let server_key = Some(KeyUse { domain, name, quota, mode });
+        Ok(VerifiedToken { server_key, ..claims.check(&self.rules, now)? })
+    }
+
+    /// Other domains take such a token too, so it has no scope beyond a user's, whatever its domain has signed.
+    pub(super) fn check_minted(
+        &self,
+        claims: &TokenClaims,
+        now: UnixMillis,
+    ) -> Result<VerifiedToken, TokenRefusal> {
+        let mut token = self.check_claims(claims, KeyMode::Minted, now)?;
+        token.scopes.retain(|scope| TokenScope::OF_USERS.contains(scope));
+        token.child = None;
+        Ok(token)
+    }
+}
+
+/// The keys of all domains, at one version of the ledger.
+#[derive(Default)]
+pub(super) struct ServerKeyTable {
+    version: Option<u64>,
+    by_hash: BTreeMap<Vec<u8>, Arc<KnownServerKey>>,
+    by_issuer: BTreeMap<String, Arc<KnownServerKey>>,
+}
+
+impl fmt::Debug for ServerKeyTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ServerKeyTable({} keys)", self.by_hash.len())
+    }
+}
+
+impl TokenVerifier {
+    /// Replaces the server keys, unless they have this version already.
+    pub fn adopt_server_keys(&self, version: u64, records: &[ServerKey]) {
+        if self.server_keys.read().version == Some(version) {
+            return;
+        }
+        let mut table = ServerKeyTable { version: Some(version), ..ServerKeyTable::default() };
+        for key in records.iter().filter_map(KnownServerKey::from_record).map(Arc::new) {
+            // All domains can read a hash. One that states it again must not take the key over.
+            table.by_hash.entry(key.record.hash.clone()).or_insert_with(|| Arc::clone(&key));
+            table.by_issuer.insert(key.issuer.clone(), key);
+        }
+        *self.server_keys.write() = Arc::new(table);
+    }
+
+    /// Returns whether a bearer is a key that is not known yet, or a token of such a key.
+    #[must_use]
+    pub fn lacks_server_key(&self, bearer: &str) -> bool {
+        if is_server_key(bearer) {
+            return !self.server_keys.read().by_hash.contains_key(&hash_key(bearer));
+        }
+        self.verified_tokens.get(bearer).is_none()
+            && SignedToken::parse(bearer)
+                .is_ok_and(|token| self.find_minter(&token.claims).is_err())
+    }
+
+    /// Verifies a server key and the user that it names. Without a user, the home is `location`, unless one is named.
+    ///
+    /// # Errors
+    /// [`TokenRefusal`], for [`TokenRefusal::to_key_failure`].
+    pub fn verify_server_key(
+        &self,
+        key: &str,
+        user: &NamedUser,
+        location: &Jurisdiction,
+        now: UnixMillis,
+    ) -> Result<VerifiedToken, TokenRefusal> {
+        let known = self.server_keys.read().by_hash.get(&hash_key(key)).cloned();
+        let known = known.ok_or(TokenRefusal::UnknownServerKey)?;
+        let (mode, sub, home) = match user.sub.as_deref() {
+            Some(sub) => (KeyMode::ForUser, sub, user.home.as_deref()),
+            None => (KeyMode::Alone, "-", user.home.as_deref().or(Some(location.as_str()))),
+        };
+        let texts = [
+            ("iss", Some(known.issuer.as_str())),
+            ("aud", Some(AUDIENCE_DEFAULT)),
+            ("azp", Some(&known.record.client)),
+            ("sub", Some(sub)),
+            ("home", home),
+            ("age_band", user.age_band.as_deref()),
+            ("age_assurance", user.age_assurance.as_deref()),
+        ];
+        let claims = texts.into_iter().map(|(name, text)| (name.to_owned(), Value::from(text)));
+        let expiry = ("exp".to_owned(), Value::from(now.0 / 1000 + TOKEN_LIFE_S_MAX.cast_signed()));
+        known.check_claims(&TokenClaims::new(claims.chain([expiry]).collect()), mode, now)
+    }
+
+    /// Returns the key that a token names as its issuer. `None` for the token of a provider.
+    pub(super) fn find_minter(
+        &self,
+        claims: &TokenClaims,
+    ) -> Result<Option<Arc<KnownServerKey>>, TokenRefusal> {
+        let issuer = claims.0.get("iss").and_then(Value::as_str);
+        let find = |issuer| self.server_keys.read().by_issuer.get(issuer).cloned();
+        let minter = issuer.filter(|issuer| issuer.starts_with(ISSUER_PREFIX)).map(find);
+        minter.map(|found| found.ok_or(TokenRefusal::UnknownServerKey)).transpose()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::signature::{Ed25519KeyPair, KeyPair as _};
+
+    use super::*;
+    use crate::TokenSettings;
+
+    const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
+
+    #[test]
+    fn a_minted_token_has_only_a_user_s_scopes_and_ends_with_its_key() {
+        let [pair, thief] =
+            [1, 2].map(|seed| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap());
+        let (key, hash) = generate_server_key(&"eu".parse().unwrap()).unwrap();
+        let mut record = ServerKey {
+            name: "shop".into(),
+            hash,
+            scopes: vec!["events".into(), "cluster:admin".into()],
+            domain: "eu".into(),
+            signer: pair.public_key().as_ref().into(),
+            ..ServerKey::default()
+        };
+        TokenSettings::default().complete_server_key(&mut record).unwrap();
+        let verifier = TokenVerifier::open(TokenSettings::default()).unwrap();
+        assert!(verifier.lacks_server_key(&key));
+        let copy = ServerKey { domain: "us".into(), ..record.clone() };
+        verifier.adopt_server_keys(1, &[record.clone(), copy]);
+
+        let ann = NamedUser {
+            sub: Some("ann".into()),
+            home: Some("Germany".into()),
+            ..Default::default()
+        };
+        let named = verifier.verify_server_key(&key, &ann, &"US".parse().unwrap(), NOW).unwrap();
+        assert_eq!(named.server_key.as_ref().unwrap().domain.as_str(), "eu");
+        let mint = |by: &Ed25519KeyPair| {
+            mint_user_token(&named, NOW, |input| by.sign(input.as_bytes()).as_ref().into())
+        };
+        let minted = verifier.verify(&mint(&pair), NOW).unwrap();
+        assert_eq!(
+            (&minted.issuer, &minted.subject, minted.home.as_str()),
+            (&named.issuer, &named.subject, "DE")
+        );
+        assert_eq!(minted.scopes, [TokenScope::Events].into());
+        assert_eq!(verifier.verify(&mint(&thief), NOW), Err(TokenRefusal::Signature));
+        assert_eq!(
+            verifier.verify(&mint(&pair), NOW.plus_ms(3_700_000)),
+            Err(TokenRefusal::Expired)
+        );
+
+        verifier.adopt_server_keys(2, &[ServerKey { is_revoked: true, ..record }]);
+        assert_eq!(verifier.verify(&mint(&pair), NOW), Err(TokenRefusal::RevokedServerKey));
+    }
+}

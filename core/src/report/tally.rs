@@ -1,0 +1,88 @@
+//! The counts of one cell.
+
+/// The number of buckets into which an arm's users fall at random. The spread between buckets gives the variance, so
+/// nothing is stored about a single user.
+pub const BUCKETS: usize = 32;
+
+/// A thing that the report counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TallyKind {
+    /// A list was served.
+    List,
+    /// An item of it was seen.
+    Impression,
+    /// An item of it was opened.
+    Click,
+    /// An item of it was bought.
+    Purchase,
+}
+
+/// One number for each [`TallyKind`], in their order.
+pub type TallyCounts = [u64; 4];
+
+impl TallyKind {
+    /// Returns the number of this kind.
+    #[must_use]
+    pub fn pick_count(self, counts: &TallyCounts) -> u64 {
+        counts.get(self as usize).copied().unwrap_or_default()
+    }
+
+    /// Returns the counts with `count` of this kind, and nothing else.
+    #[must_use]
+    pub fn to_counts(self, count: u64) -> TallyCounts {
+        std::array::from_fn(|at| if at == self as usize { count } else { 0 })
+    }
+}
+
+/// A lower bound of the number of different people. Each sets one of 1024 bits, so a thousandth of everybody shares it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PeopleSketch(pub [u64; 16]);
+
+impl PeopleSketch {
+    /// Adds the person with this hash.
+    pub fn add_person(&mut self, hash: u64) {
+        if let Some(word) = self.0.get_mut((hash / 64 % 16) as usize) {
+            *word |= 1 << (hash % 64);
+        }
+    }
+
+    /// Returns a number that is never above that of the people.
+    #[must_use]
+    pub fn count_people(&self) -> u32 {
+        self.0.iter().map(|word| word.count_ones()).sum()
+    }
+}
+
+/// The counts and the people of one cell.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Tally {
+    /// The counts of each bucket. Outside experiments there is one bucket.
+    pub buckets: Vec<TallyCounts>,
+    /// The people who got a list.
+    pub people: PeopleSketch,
+}
+
+impl Tally {
+    /// Adds counts to a bucket.
+    pub fn add_counts(&mut self, bucket: usize, counts: &TallyCounts) {
+        let bucket = bucket % BUCKETS;
+        self.buckets.resize(self.buckets.len().max(bucket + 1), TallyCounts::default());
+        for (own, count) in self.buckets.get_mut(bucket).into_iter().flatten().zip(counts) {
+            *own = own.saturating_add(*count);
+        }
+    }
+
+    /// Adds the counts and the people of another tally.
+    pub fn add_tally(&mut self, other: &Self) {
+        for (bucket, counts) in other.buckets.iter().enumerate() {
+            self.add_counts(bucket, counts);
+        }
+        self.people.0.iter_mut().zip(other.people.0).for_each(|(own, word)| *own |= word);
+    }
+
+    /// Returns the number of one kind in all buckets.
+    #[must_use]
+    pub fn sum_kind(&self, kind: TallyKind) -> u64 {
+        self.buckets.iter().map(|counts| kind.pick_count(counts)).sum()
+    }
+}

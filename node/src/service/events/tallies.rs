@@ -1,0 +1,177 @@
+//! Feeds the report: served lists wait in memory for a few seconds, and reactions are counted as they come.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::limits;
+use bailiwick_core::report::TallyKind;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::{ListLabel, TallyChange};
+use bailiwick_proto::{v1, validate};
+use bailiwick_raft::types::LogVersion;
+use parking_lot::Mutex;
+use prost::Message as _;
+
+use super::EventService;
+use super::from_abroad::error_to_failure;
+use crate::service::caller::VerifiedCaller;
+use crate::users::{CommandOutcome, EventKind, decode_anonymous_outcome, retry_time};
+
+/// A node that dies loses the lists of this time from the report.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// More people of one label would hardly set another bit.
+const PEOPLE_MAX: usize = 2048;
+/// The days after its list on which a reaction still counts.
+const LIST_DAYS_MAX: i64 = 7;
+
+/// The number of lists and their people, by encoded label.
+#[derive(Default)]
+pub(crate) struct UnsentLists(Mutex<BTreeMap<Vec<u8>, (u64, BTreeSet<u32>)>>);
+
+impl EventService {
+    pub(in crate::service) fn count_list(&self, label: &ListLabel, person: u32) {
+        let (label, mut unsent) = (label.encode_to_vec(), self.unsent_lists.0.lock());
+        let (lists, people) = unsent.entry(label).or_default();
+        *lists += 1;
+        if people.len() < PEOPLE_MAX {
+            people.insert(person);
+        }
+    }
+
+    pub(crate) async fn maintain_list_tallies(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(FLUSH_INTERVAL).await;
+            self.flush_lists().await;
+        }
+    }
+
+    /// Proposes each count once. After an unknown outcome, a second try could count it twice.
+    pub(in crate::service) async fn flush_lists(&self) {
+        let unsent = std::mem::take(&mut *self.unsent_lists.0.lock());
+        let changes =
+            Vec::from_iter(unsent.into_iter().map(|(label, (lists, people))| TallyChange {
+                label: ListLabel::decode(label.as_slice()).ok(),
+                counts: TallyKind::List.to_counts(lists).into(),
+                people: people.into_iter().collect(),
+                mark: Vec::new(),
+            }));
+        for part in changes.chunks(limits::EVENTS_MAX) {
+            if let Err(failure) = self.propose_tallies(0, part).await {
+                tracing::debug!(%failure, "the report misses some lists");
+            }
+        }
+    }
+
+    async fn propose_tallies(
+        &self,
+        group: usize,
+        changes: &[TallyChange],
+    ) -> Result<CommandOutcome, Failure> {
+        let shard =
+            self.users.shards.iter().nth(group).ok_or_else(|| Failure::broken("no such group"))?;
+        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        let now = self.clock_monitor.now()?;
+        let build = |attempt| {
+            shard.builder.record_tallies(shard.group.reader(), changes, retry_time(now, attempt))
+        };
+        let target = (shard, self.context.time_limits.events_timeout);
+        let proposed =
+            self.propose_events_with_retry(target, build, decode_anonymous_outcome).await;
+        Ok(proposed.map_err(error_to_failure)?.0)
+    }
+
+    /// Takes impressions and clicks without a token. They feed the report, and nothing else.
+    pub(super) async fn record_guest_events(
+        &self,
+        caller: &VerifiedCaller,
+        request: v1::RecordEventsRequest,
+    ) -> Result<v1::RecordEventsResponse, Failure> {
+        let mut errors = validate::validate_events(request.clone())?.errors;
+        if let Err(failure) = validate::check_guest_events(&request.events) {
+            return Err(caller
+                .server_key
+                .as_ref()
+                .and(caller.require_token().err())
+                .unwrap_or(failure));
+        }
+        let (outcome, refused) = self.count_reactions(&request.events, &errors).await?;
+        errors.extend(refused);
+        if let Some(first) = errors.first().filter(|_| errors.len() == request.events.len()) {
+            return Err(Failure::invalid_field(&first.field, &first.error));
+        }
+        let CommandOutcome { accepted, duplicates, .. } = outcome;
+        Ok(v1::RecordEventsResponse {
+            accepted,
+            duplicates,
+            stored: "none".into(),
+            errors,
+            ..Default::default()
+        })
+    }
+
+    /// Counts the reactions among events, except the `faulty` ones. Also returns why some don't count.
+    pub(super) async fn count_reactions(
+        &self,
+        events: &[v1::Event],
+        faulty: &[v1::EventError],
+    ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
+        let (mut by_group, mut errors) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
+        {
+            let path = format!("events[{at}].");
+            if faulty.iter().any(|fault| fault.field.starts_with(&path)) {
+                continue;
+            }
+            match self.read_reaction(event) {
+                Ok(Some((group, change))) => by_group.entry(group).or_default().push(change),
+                Ok(None) => {}
+                Err((field, problem)) => errors.push(v1::EventError {
+                    field: format!("{path}{field}"),
+                    error: format!("{path}{field} {problem}"),
+                }),
+            }
+        }
+        let proposals =
+            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, changes));
+        let mut total = CommandOutcome::default();
+        for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
+            let outcome = outcome?;
+            (total.accepted, total.duplicates) =
+                (total.accepted + outcome.accepted, total.duplicates + outcome.duplicates);
+        }
+        Ok((total, errors))
+    }
+
+    /// Returns the change that an event makes, and the group that has the marks of its list. An error has the field.
+    fn read_reaction(
+        &self,
+        event: &v1::Event,
+    ) -> Result<Option<(usize, TallyChange)>, (&'static str, &'static str)> {
+        let kind = match event.kind.parse() {
+            Ok(EventKind::Impression) => TallyKind::Impression,
+            Ok(EventKind::View) => TallyKind::Click,
+            Ok(EventKind::Purchase) => TallyKind::Purchase,
+            _ => return Ok(None),
+        };
+        let opened = self.context.log_id_key.open_id(event.log_id());
+        let (id, label) =
+            opened.ok_or(("log_id", "is not the `decision.log_id` of a list of this cluster"))?;
+        if self.context.now().0 / DAY_MS - i64::from(label.day) > LIST_DAYS_MAX {
+            return Err(("log_id", "is of a list that is more than a week old"));
+        }
+        let (catalog, item) = (self.item_catalog.view(), ItemId::new(event.item.as_str()).ok());
+        let item = item.as_ref().map(|item| catalog.find_sku_owner(item).unwrap_or(item));
+        let item = item
+            .filter(|item| catalog.find_row(item).is_some())
+            .ok_or(("item", "is not in the catalog"))?;
+        let group =
+            usize::from(id[0]).checked_rem(self.users.shards.iter().count()).unwrap_or_default();
+        let mark = [&id, &[kind as u8][..], item.as_str().as_bytes()].concat();
+        let counts = kind.to_counts(1).into();
+        Ok((!label.is_uncounted)
+            .then(|| (group, TallyChange { label: Some(label), counts, people: Vec::new(), mark })))
+    }
+}

@@ -1,0 +1,88 @@
+//! The report of one domain: it adds the cells of all groups, applies the floor, and sums what is left.
+
+mod days;
+mod experiments;
+
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::report::{Tally, TallyKind};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::CheckedRequest as _;
+use bailiwick_proto::store::ListLabel;
+use bailiwick_proto::v1;
+use bailiwick_proto::v1::reports_server::Reports;
+use tonic::{Request, Response};
+
+use self::days::DaySums;
+use self::experiments::report_experiments;
+use super::EventService;
+use super::grpc::RpcResult;
+use super::recommend::label::shorten_row_name;
+use crate::users::StoredTally;
+use crate::users::read::read_tallies;
+
+const DAYS_DEFAULT: u32 = 30;
+
+fn format_day(day: u32) -> String {
+    bailiwick_core::ids::UnixMillis(i64::from(day) * DAY_MS)
+        .utc_date()
+        .unwrap_or_default()
+        .to_string()
+}
+
+fn tally_to_line(tally: &Tally) -> v1::ReportLine {
+    v1::ReportLine {
+        lists: tally.sum_kind(TallyKind::List),
+        impressions: tally.sum_kind(TallyKind::Impression),
+        clicks: tally.sum_kind(TallyKind::Click),
+        purchases: tally.sum_kind(TallyKind::Purchase),
+        ..v1::ReportLine::default()
+    }
+}
+
+#[tonic::async_trait]
+impl Reports for EventService {
+    async fn get(&self, request: Request<v1::GetReportRequest>) -> RpcResult<v1::Report> {
+        let (_, request) = self.context.accept(request)?;
+        request.check()?;
+        Ok(Response::new(self.build_report(&request).await?))
+    }
+}
+
+impl EventService {
+    async fn build_report(&self, request: &v1::GetReportRequest) -> Result<v1::Report, Failure> {
+        let (context, now) = (&self.context, self.context.now());
+        self.flush_lists().await;
+        for shard in self.users.shards.iter() {
+            shard.group.read_barrier(context.time_limits.write_timeout).await?;
+        }
+        // Without a lease the packs' own floors are not known.
+        context.require_policy_lease()?;
+        let k_min = context.policy.find_longest_limit(context.domain(), LimitKind::KMin, now);
+        let today = u32::try_from(now.0 / DAY_MS).unwrap_or_default();
+        let first = (today + 1).saturating_sub(request.days.unwrap_or(DAYS_DEFAULT)).max(1);
+        let only_row = request.row.as_deref().filter(|row| !row.is_empty()).map(shorten_row_name);
+        let mut sums = DaySums::default();
+        for day in first..=today {
+            sums.add_day(day, self.read_cells(day)?, k_min, only_row);
+            tokio::task::yield_now().await;
+        }
+        let (arms, catalog) = (self.read_cells(0)?, self.item_catalog.view());
+        let running = catalog.named_rows().iter().filter_map(|(name, row)| {
+            Some((shorten_row_name(name).to_owned(), row.experiment.as_ref()?.id))
+        });
+        let mut experiments = report_experiments(arms, &running.collect(), first, k_min);
+        experiments.retain(|experiment| only_row.is_none_or(|row| experiment.row == row));
+        let (domain, from, until) =
+            (context.domain().to_string(), format_day(first), format_day(today));
+        Ok(v1::Report { domain, from, until, k_min, experiments, ..sums.into_report() })
+    }
+
+    fn read_cells(&self, day: u32) -> Result<Vec<(ListLabel, StoredTally)>, Failure> {
+        let mut cells = Vec::new();
+        for shard in self.users.shards.iter() {
+            cells.extend(read_tallies(shard.group.reader(), day)?);
+        }
+        Ok(cells)
+    }
+}

@@ -1,0 +1,89 @@
+//! Server keys at a node: it keeps each to the users of its domain, and mints their tokens.
+
+use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, mint_user_token, refuse_without_key};
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_proto::edge::NamedUser;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1::tokens_server::Tokens;
+use bailiwick_proto::{v1, validate};
+use tonic::{Request, Response};
+
+use super::grpc::RpcResult;
+use super::user_controls::time_to_rfc3339;
+use super::{ServiceContext, UserService};
+
+impl ServiceContext {
+    fn adopt_server_keys(&self) {
+        let ledger = self.policy.read_ledger();
+        self.token_verifier.adopt_server_keys(ledger.position(), ledger.server_keys());
+    }
+
+    /// Verifies the token of a provider, or one that a server key has minted.
+    pub(super) fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
+        self.adopt_server_keys();
+        self.confine_to_domain(self.token_verifier.verify(token, self.now())?)
+    }
+
+    /// Verifies a key and the user that it names. `to_field` names the header or field that stands for a claim.
+    pub(super) fn verify_server_key(
+        &self,
+        key: &str,
+        user: &NamedUser,
+        location: &Jurisdiction,
+        to_field: impl Fn(&str) -> String,
+    ) -> Result<VerifiedToken, Failure> {
+        self.adopt_server_keys();
+        let verified = self.token_verifier.verify_server_key(key, user, location, self.now());
+        let verified = verified.map_err(|refusal| refusal.to_key_failure(to_field))?;
+        if verified.server_key.as_ref().is_none_or(|key| key.domain != *self.domain()) {
+            return Err(Failure::new(ErrorKind::Refused, "the server key is of another domain"));
+        }
+        self.confine_to_domain(verified)
+    }
+
+    /// A key writes its user's home itself. So in another domain, its token opens only the rows of users whose stored
+    /// home is in the key's domain.
+    fn confine_to_domain(&self, mut token: VerifiedToken) -> Result<VerifiedToken, Failure> {
+        let Some(key) = token.server_key.as_ref().filter(|key| key.mode != KeyMode::Alone) else {
+            return Ok(token);
+        };
+        let law = self.resolve_law(&token.home, &token.home);
+        let home = law.home.domain.as_ref().filter(|home| self.policy.has_domain(home));
+        if let Some(home) = home.filter(|home| **home != key.domain) {
+            return Err(key.refuse_foreign_user(home));
+        }
+        if key.domain != *self.domain() {
+            let homes = self.policy.list_homes(&key.domain, self.now());
+            token.homes = Some(homes.into_iter().chain(home.map(|_| token.home.clone())).collect());
+        }
+        Ok(token)
+    }
+
+    pub(super) fn mint_token(&self, user: &VerifiedToken) -> String {
+        let mut user = user.clone();
+        user.scopes.retain(|scope| TokenScope::OF_USERS.contains(scope));
+        mint_user_token(&user, self.now(), |input| self.signer.sign_token(input))
+    }
+}
+
+#[tonic::async_trait]
+impl Tokens for UserService {
+    async fn create(&self, request: Request<v1::CreateTokenRequest>) -> RpcResult<v1::UserToken> {
+        let (caller, request) = self.context.accept(request)?;
+        caller.server_key.as_ref().ok_or_else(refuse_without_key)?;
+        let (scopes, life_s) = validate::validate_token_request(&request)?;
+        let mut user = caller.require_token()?.clone();
+        if !scopes.is_empty() {
+            scopes.iter().try_for_each(|scope| user.require_scope(*scope))?;
+            user.scopes = scopes;
+        }
+        user.expires = UnixMillis((self.context.now().0 / 1000 + life_s.cast_signed()) * 1000);
+        let view = self.control.view();
+        Ok(Response::new(v1::UserToken {
+            token: self.context.mint_token(&user),
+            expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
+            home_edge: view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone()),
+        }))
+    }
+}

@@ -1,0 +1,43 @@
+//! Adds lists and reactions to the cells of the report.
+
+use bailiwick_core::report::TallyCounts;
+use bailiwick_core::rng::CounterRng;
+use bailiwick_proto::store::{ListLabel, TallyChange, TallyRow};
+
+use crate::crypto::DataKey;
+use crate::users::rows::command_batch::CommandBatch;
+use crate::users::rows::outcome::{ApplyError, CommandRefusal, skip_damaged};
+use crate::users::rows::tally::{StoredTally, tally_key};
+
+/// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
+/// bits mean nothing once the day has ended. An experiment must know a person again on a later day.
+pub(super) fn add_tally(
+    batch: &mut CommandBatch<'_, '_>,
+    salt: &DataKey,
+    change: &TallyChange,
+) -> Result<(), ApplyError> {
+    let malformed =
+        || CommandRefusal::malformed("a tally needs a label with a day, and four counts");
+    let label = change.label.clone().filter(|label| label.day > 0).ok_or_else(malformed)?;
+    let counts: TallyCounts = change.counts.as_slice().try_into().map_err(|_| malformed())?;
+    let ListLabel { day, row, variant, age_band, place, experiment, is_control, bucket, .. } =
+        label;
+    let mut add_to_cell = |key: Vec<u8>, bucket: u32, seed: u64| {
+        let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();
+        let mut stored =
+            stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
+        stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
+        stored.tally.add_counts(bucket as usize, &counts);
+        for person in &change.people {
+            stored.tally.people.add_person(CounterRng::new(seed).draw_u64((*person).into()));
+        }
+        batch.put_plain(key, &stored.into_row())
+    };
+    let cell = ListLabel { row, place, ..ListLabel::default() };
+    if experiment != 0 {
+        let cell = ListLabel { age_band, experiment, is_control, ..cell.clone() };
+        add_to_cell(tally_key(0, &cell), bucket, experiment.into())?;
+    }
+    let seed = u128::from_le_bytes(salt.keyed_hash("people", &[])) as u64;
+    add_to_cell(tally_key(day, &ListLabel { variant, ..cell }), 0, seed)
+}

@@ -1,0 +1,49 @@
+//! The rows behind the report. A list counts in the cell of its day, and in that of its experiment.
+
+use bailiwick_core::report::{PeopleSketch, Tally};
+use bailiwick_proto::store::{ListLabel, TallyRow};
+use prost::Message as _;
+
+use super::schema::{FORMAT, UsersRowKind};
+use crate::crypto::DEFAULT_TENANT;
+
+/// One stored cell.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct StoredTally {
+    /// The first and the last day of the lists.
+    pub days: [u32; 2],
+    /// The counts.
+    pub tally: Tally,
+}
+
+impl From<TallyRow> for StoredTally {
+    fn from(row: TallyRow) -> Self {
+        let people = PeopleSketch(row.people.try_into().unwrap_or_default());
+        let tally = Tally { buckets: row.counts.as_chunks().0.to_vec(), people };
+        Self { days: [row.first_day, row.last_day], tally }
+    }
+}
+
+impl StoredTally {
+    pub(in crate::users) fn into_row(self) -> TallyRow {
+        let ([first_day, last_day], Tally { buckets, people }) = (self.days, self.tally);
+        TallyRow {
+            format: FORMAT,
+            first_day,
+            last_day,
+            counts: buckets.into_flattened(),
+            people: people.0.into(),
+        }
+    }
+}
+
+/// Returns the key of a cell. With an empty label, it is the start of a day's keys.
+pub(in crate::users) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
+    UsersRowKind::Tally.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), &cell.encode_to_vec()])
+}
+
+/// Returns the cell of a key, with its day.
+pub(in crate::users) fn tally_key_to_cell(key: &[u8]) -> Option<ListLabel> {
+    let (day, cell) = key.get(5..)?.split_first_chunk()?;
+    Some(ListLabel { day: u32::from_be_bytes(*day), ..ListLabel::decode(cell).ok()? })
+}

@@ -1,0 +1,48 @@
+//! Plots as inline SVG. The numbers stand in tables too, so a screen reader skips the pictures.
+
+use bailiwick_proto::v1::{Lift, Report, ReportLine};
+use jiff::civil::Date;
+use maud::{Markup, html};
+
+use crate::console::parts::render_panel;
+
+/// An interval is drawn up to this lift, in both directions.
+const DRAWN_LIFT_MAX: f64 = 0.5;
+
+/// Renders one column a day. A day without figures stays empty.
+pub(super) fn render_days(title: &str, report: &Report, count: fn(&ReportLine) -> u64) -> Markup {
+    let first: Date = report.from.parse().unwrap_or_default();
+    let number = |day: &str| day.parse().map_or(0, |day: Date| (day - first).get_days());
+    let peak = report.days.iter().map(count).max().unwrap_or_default();
+    render_panel(
+        title,
+        html! {
+            p.total { (report.days.iter().map(count).sum::<u64>()) " " small { "at most " (peak) " a day" } }
+            svg.days viewBox={ "0 0 " (number(&report.until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
+                @for line in &report.days {
+                    @let height = 100.0 * count(line) as f64 / peak.max(1) as f64;
+                    rect x=(number(line.day())) y=(100.0 - height) width="0.8" height=(height) {
+                        title { (line.day()) ": " (count(line)) }
+                    }
+                }
+            }
+            p.axis { small { (report.from) } small { (report.until) } }
+        },
+    )
+}
+
+pub(super) fn render_bar(value: f64, value_max: f64) -> Markup {
+    let width = if value_max > 0.0 { 100.0 * value / value_max } else { 0.0 };
+    html! { svg.bar viewBox="0 0 100 10" aria-hidden="true" { rect width=(width) height="10" {} } }
+}
+
+/// Renders an interval around its estimate, beside a line at 0.
+pub(super) fn render_interval(lift: &Lift) -> Markup {
+    let [low, estimate, high] = [lift.low, lift.estimate, lift.high]
+        .map(|lift| 50.0 + 48.0 * (lift / DRAWN_LIFT_MAX).clamp(-1.0, 1.0));
+    html! { svg.bar viewBox="0 0 100 10" aria-hidden="true" {
+        rect.zero x="49.5" width="1" height="10" {}
+        rect x=(low) y="4" width=(high - low) height="2" {}
+        circle cx=(estimate) cy="5" r="2.5" {}
+    } }
+}

@@ -1,0 +1,59 @@
+//! Checks of the requests that only a server key may send.
+
+use std::collections::BTreeSet;
+
+use bailiwick_core::limits::{
+    BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX, TOKEN_LIFE_S_MAX,
+};
+
+use super::{ValidationResult, check_len};
+use crate::failure::Failure;
+use crate::token_scope::TokenScope;
+use crate::v1;
+
+const TOKEN_LIFE_S_DEFAULT: u32 = 900;
+
+/// Returns the most items that the answer to one request of a batch can have.
+#[must_use]
+pub fn count_asked_items(entry: &v1::BatchRequestEntry) -> u32 {
+    let Some(request) = &entry.request else { return SLATE_ITEMS_DEFAULT };
+    let candidates = u32::try_from(request.candidates.len()).ok().filter(|count| *count > 0);
+    request.limit.or(candidates).unwrap_or(SLATE_ITEMS_DEFAULT).min(SLATE_ITEMS_MAX)
+}
+
+/// Checks the size of a batch. A fault in one of its requests fails only that one.
+///
+/// # Errors
+/// A [`Failure`] that names the field `requests`.
+pub fn check_batch_size(batch: &v1::RecommendBatchRequest) -> ValidationResult<()> {
+    check_len("requests", batch.requests.len(), BATCH_LISTS_MAX)?;
+    match batch.requests.iter().map(count_asked_items).sum() {
+        ..=BATCH_LIST_ITEMS_MAX => Ok(()),
+        items => Err(Failure::invalid_field(
+            "requests",
+            format!(
+                "requests ask for {items} items, at most {BATCH_LIST_ITEMS_MAX} fit; send them in parts"
+            ),
+        )),
+    }
+}
+
+/// Returns the scopes that a token should have, if the request names any, and its life in seconds.
+///
+/// # Errors
+/// A [`Failure`] that names the invalid field.
+pub fn validate_token_request(
+    request: &v1::CreateTokenRequest,
+) -> ValidationResult<(BTreeSet<TokenScope>, u64)> {
+    let life_s = u64::from(request.life_s.unwrap_or(TOKEN_LIFE_S_DEFAULT));
+    if !(1..=TOKEN_LIFE_S_MAX).contains(&life_s) {
+        return Err(Failure::invalid_field(
+            "life_s",
+            format!("life_s must be 1 to {TOKEN_LIFE_S_MAX}"),
+        ));
+    }
+    let parse = |word: &str| word.parse().ok().filter(|scope| TokenScope::OF_USERS.contains(scope));
+    let scopes = request.scope().split_ascii_whitespace().map(parse).collect::<Option<_>>();
+    let words = "scope may have only recommend, events and person, separated by spaces";
+    Ok((scopes.ok_or_else(|| Failure::invalid_field("scope", words))?, life_s))
+}

@@ -1,0 +1,68 @@
+//! The caller behind the header `Authorization`: a user's token, or a server key with the user that it names.
+
+use bailiwick_auth::{
+    KeyMode, KeyUse, VerifiedToken, check_access, claim_to_header, is_server_key, read_named_user,
+};
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_proto::edge::NamedUser;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::{AccessRule, Operation};
+use http::HeaderMap;
+use http::header::ORIGIN;
+
+use crate::state::RouterState;
+
+/// A caller whose token or key was verified.
+#[derive(Default)]
+pub(crate) struct VerifiedBearer {
+    /// `None` for a guest, also for one on whose behalf a key asks.
+    pub(crate) verified: Option<VerifiedToken>,
+    /// The key itself, with the headers beside it. It goes to the nodes of its own domain alone.
+    pub(crate) server_key: Option<(KeyUse, NamedUser)>,
+}
+
+impl RouterState {
+    pub(crate) fn verify_bearer(
+        &self,
+        operation: Operation,
+        (bearer, headers): (Option<&str>, &HeaderMap),
+        location: &Jurisdiction,
+        now: UnixMillis,
+    ) -> Result<VerifiedBearer, Failure> {
+        let (rule, user) = (operation.access_rule(), read_named_user(headers)?);
+        let Some(key) = bearer.filter(|bearer| is_server_key(bearer)) else {
+            if user.is_some() {
+                let kind =
+                    if bearer.is_some() { ErrorKind::Refused } else { ErrorKind::Unauthenticated };
+                let words = "the headers X-User need a server key; a token names its user itself";
+                return Err(Failure { field: Some("x-user".into()), ..Failure::new(kind, words) });
+            }
+            let verified = bearer.map(|token| self.tokens.verify(token, now)).transpose()?;
+            check_access(rule, verified.as_ref())?;
+            return Ok(VerifiedBearer { verified, server_key: None });
+        };
+        // No script can remove these two. Node.js sends `Sec-Fetch-Mode` too, so that one tells nothing.
+        if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
+            let words = "a server key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
+            return Err(Failure::new(ErrorKind::Refused, words));
+        }
+        let user = user.unwrap_or_default();
+        let verified = self.tokens.verify_server_key(key, &user, location, now);
+        let verified = verified.map_err(|refusal| refusal.to_key_failure(claim_to_header))?;
+        let key =
+            verified.server_key.clone().ok_or_else(|| Failure::broken("a key has no record"))?;
+        if key.domain != self.local_domain {
+            let view = self.cluster_view.current();
+            let edge = view.edge_urls.get(&key.domain).map_or("a router there", String::as_str);
+            let words = format!("the server key is of domain {}: send it to {edge}", key.domain);
+            return Err(Failure::new(ErrorKind::Refused, words));
+        }
+        check_access(rule, Some(&verified))?;
+        let is_for_guest = key.mode == KeyMode::Alone && matches!(rule, AccessRule::Open(_));
+        Ok(VerifiedBearer {
+            verified: (!is_for_guest).then_some(verified),
+            server_key: Some((key, user)),
+        })
+    }
+}

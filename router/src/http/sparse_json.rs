@@ -1,0 +1,67 @@
+//! Writes a message as JSON without its absent fields, in one pass.
+
+use std::cell::RefCell;
+use std::io::{self, Write};
+
+use bailiwick_proto::failure::Failure;
+use serde::Serialize;
+use serde_json::ser::{Formatter, Serializer};
+
+/// Both the target of the text and its formatter, which takes a field's name back if its value is `null`.
+struct SparseWriter<'a> {
+    text: &'a RefCell<Vec<u8>>,
+    field_start: usize,
+}
+
+impl Write for SparseWriter<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.text.borrow_mut().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Formatter for SparseWriter<'_> {
+    fn begin_object_key<W: ?Sized + Write>(&mut self, _: &mut W, _: bool) -> io::Result<()> {
+        let mut text = self.text.borrow_mut();
+        self.field_start = text.len();
+        if text.last() != Some(&b'{') {
+            text.push(b',');
+        }
+        Ok(())
+    }
+
+    fn write_null<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        let mut text = self.text.borrow_mut();
+        match text.last() {
+            Some(b':') => text.truncate(self.field_start),
+            _ => text.extend(b"null"),
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn write_without_nulls(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
+    let text = RefCell::new(Vec::with_capacity(1024));
+    let [target, formatter] = [(); 2].map(|()| SparseWriter { text: &text, field_start: 0 });
+    let written = message.serialize(&mut Serializer::with_formatter(target, formatter));
+    written.map_err(|_| Failure::broken("the answer can't be written as JSON"))?;
+    Ok(text.into_inner())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn absent_fields_are_left_out_at_every_depth_and_place() {
+        let message = json!({"a": null, "b": [{"c": null}, null, {"d": "{", "e": null, "f": ":"}], "g": {}, "h": null});
+        let text = String::from_utf8(write_without_nulls(&message).unwrap()).unwrap();
+        assert_eq!(text, r#"{"b":[{},null,{"d":"{","f":":"}],"g":{}}"#);
+    }
+}

@@ -1,0 +1,105 @@
+//! A guest logs in, and the history of the device joins the account.
+
+use bailiwick_core::policy::AgeBand;
+use bailiwick_tests::catalog::item_id;
+use bailiwick_tests::person::TestUser;
+use serde_json::{Value, json};
+
+use crate::backend::{expect, expect_refusal};
+use crate::cluster;
+use crate::erasure::erase;
+
+const MERGE: &str = "POST /v1/me/merge";
+
+async fn create_users(name: &str, home: &str) -> [TestUser<'static>; 2] {
+    let cluster = cluster().await;
+    ["account", "guest"].map(|role| TestUser::new(cluster, &format!("{name}-{role}"), home))
+}
+
+async fn merge(account: &TestUser<'_>, guest: &TestUser<'_>) -> Value {
+    expect(&account.client_at(&account.home_domain()), MERGE, json!({"token": guest.mint_token()}))
+        .await
+}
+
+/// Returns the consent, the switch, the kinds of the events and the number of blocks.
+async fn describe(user: &TestUser<'_>) -> String {
+    let export = user.export().await.unwrap();
+    let kinds =
+        export.events.iter().map(|event| event.kind.as_str()).filter(|kind| *kind != "block");
+    let (consent, kinds) = (export.consent.unwrap(), Vec::from_iter(kinds).join(" "));
+    format!("{} {} [{kinds}] {}", consent.consent, consent.toggle, export.blocked.len())
+}
+
+#[tokio::test]
+async fn a_history_joins_once_and_an_erasure_of_either_reaches_both() {
+    for eraser in ["account", "guest"] {
+        let [account, guest] = create_users(&format!("erased-by-{eraser}"), "US-TX").await;
+        account.send_event("1", "like", &item_id("noir", 1)).await;
+        guest.send_event("1", "view", &item_id("noir", 2)).await;
+        guest.send_event("2", "block", &item_id("opera", 1)).await;
+        let first = merge(&account, &guest).await;
+        assert_eq!([&first["events"], &first["blocked"]], [1, 1], "{first}");
+        let again = merge(&account, &guest).await;
+        assert_eq!((&again["was_merged"], &again["events"]), (&json!(true), &json!(0)));
+        assert_eq!(
+            [describe(&account).await, describe(&guest).await],
+            ["none unset [like view] 1", "none unset [] 0"]
+        );
+        guest.send_event("3", "cart", &item_id("noir", 3)).await;
+        erase(if eraser == "guest" { &guest } else { &account }).await;
+        assert_eq!([describe(&account).await, describe(&guest).await], ["none unset [] 0"; 2]);
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_of_either_holds_for_both_and_a_consent_stays_with_its_user() {
+    let [account, guest] = create_users("strict", "EU-DE").await;
+    guest.set_consent(json!({"consent": "granted"})).await;
+    guest.send_event("1", "view", &item_id("noir", 2)).await;
+    assert!(
+        merge(&account, &guest).await["left_behind"]
+            .as_str()
+            .unwrap()
+            .contains("stays with the guest")
+    );
+    assert_eq!(
+        [describe(&account).await, describe(&guest).await],
+        ["none unset [] 0", "granted unset [view] 0"]
+    );
+
+    guest.set_consent(json!({"toggle": "off"})).await;
+    account.set_consent(json!({"consent": "granted"})).await;
+    assert_eq!(merge(&account, &guest).await["consent"]["toggle"], "off");
+    assert_eq!(describe(&account).await, "granted off [] 0");
+
+    // The old refusal of the device does not undo a later choice, but it still keeps the device's history out.
+    account.set_consent(json!({"toggle": "on"})).await;
+    merge(&account, &guest).await;
+    assert_eq!(describe(&account).await, "granted on [] 0");
+    account.set_consent(json!({"consent": "withdrawn"})).await;
+    merge(&account, &guest).await;
+    assert_eq!(describe(&guest).await, "withdrawn off [view] 0");
+}
+
+#[tokio::test]
+async fn only_two_users_who_can_be_one_person_are_merged() {
+    let [account, guest] = create_users("pair", "EU-DE").await;
+    let [other_account, _] = create_users("sibling", "EU-DE").await;
+    let [_, foreign] = create_users("foreign", "US-TX").await;
+    let [child, young_guest] =
+        create_users("child", "EU-DE").await.map(|user| user.with_age(AgeBand::Twelve));
+    merge(&account, &guest).await;
+    for (caller, token, status, words) in [
+        (&account, account.mint_token(), 400, "names the caller"),
+        (&account, "a.b.c".to_owned(), 400, "the guest's token"),
+        (&account, foreign.mint_token(), 403, "another domain"),
+        (&account, young_guest.mint_token(), 403, "child"),
+        (&child, other_account.mint_token(), 403, "child"),
+        (&other_account, guest.mint_token(), 403, "merged with another user"),
+        (&other_account, account.mint_token(), 403, "merged with another user"),
+        (&guest, other_account.mint_token(), 403, "itself the guest"),
+    ] {
+        expect_refusal(&caller.client_at("eu"), MERGE, json!({"token": token}), status, words)
+            .await;
+    }
+}

@@ -1,0 +1,133 @@
+//! Does it pay? Lists and the reactions to them, and an experiment.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bailiwick_client::ApiClient;
+use bailiwick_tests::person::TestUser;
+use bailiwick_tests::wait::eventually;
+use serde_json::{Value, json};
+
+use crate::backend::{call, connect, expect, expect_refusal, name_adult, run_key};
+use crate::cluster;
+
+const EVENTS: &str = "POST /v1/events";
+
+async fn open_shop(row: &str, definition: Value) -> ApiClient {
+    let scopes = "recommend events person items:write reports:read";
+    let backend = connect("eu", &run_key(&["create", row, "--scope", scopes]).await.unwrap()).await;
+    expect(&backend, &format!("PUT /v1/rows/{row}"), definition).await;
+    backend
+}
+
+async fn ask(client: &ApiClient, row: &str) -> Value {
+    expect(client, "POST /v1/recommendations", json!({"row": row, "limit": 2})).await
+}
+
+/// Returns events of some kinds about a list's first item.
+fn react(list: &Value, id: &str, kinds: &[&str]) -> Value {
+    let (item, log_id) = (&list["items"][0]["item"], &list["decision"]["log_id"]);
+    let events = kinds.iter().map(
+        |kind| json!({"id": format!("{id}-{kind}"), "item": item, "kind": kind, "log_id": log_id}),
+    );
+    json!({"events": Vec::from_iter(events)})
+}
+
+/// Waits until all nodes have handed in their lists.
+async fn fetch_report(backend: &ApiClient, row: &str, pointer: &str, expected: Value) -> Value {
+    let look = || async {
+        let (_, report) =
+            call(backend, &format!("GET /v1/report?days=2&row={row}"), Value::Null).await;
+        if report.pointer(pointer) == Some(&expected) {
+            Ok(report)
+        } else {
+            Err(report.to_string())
+        }
+    };
+    eventually("the report has all lists", Duration::from_secs(60), look).await.0
+}
+
+#[tokio::test]
+async fn guests_and_users_who_refuse_count_once_and_stay_unlinked() {
+    let (backend, guest) =
+        (open_shop("window", json!({"kind": "new"})).await, cluster().await.anonymous_client("eu"));
+    let refusing = TestUser::new(cluster().await, "rolf", "EU-DE");
+    refusing.set_consent(json!({"consent": "refused"})).await;
+    let list = ask(&refusing.client_at("eu"), "window").await;
+    for id in ["first", "second"] {
+        expect(
+            &refusing.client_at("eu"),
+            EVENTS,
+            react(&list, id, &["impression", "view", "purchase"]),
+        )
+        .await;
+    }
+    let export = refusing.export().await.unwrap();
+    assert!(export.events.is_empty());
+    assert!(export.decisions.iter().any(|decision| list["decision"]["log_id"] == decision.log_id));
+    assert_eq!(
+        expect(&backend, "GET /v1/report?row=window", Value::Null).await["cells"],
+        json!([]),
+        "one person"
+    );
+
+    for _ in 0..29 {
+        ask(&guest, "window").await;
+    }
+    let mut list = ask(&guest, "window").await;
+    for (id, expected) in [("first", [2, 0]), ("second", [0, 2])] {
+        let answer = expect(&guest, EVENTS, react(&list, id, &["impression", "view"])).await;
+        assert_eq!([&answer["accepted"], &answer["duplicates"]], expected);
+    }
+    expect_refusal(&guest, EVENTS, react(&list, "third", &["view", "purchase"]), 401, "token")
+        .await;
+    list["decision"]["log_id"] = "A".repeat(54).into();
+    expect_refusal(&guest, EVENTS, react(&list, "fourth", &["view"]), 400, "events[0].log_id")
+        .await;
+    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1});
+    fetch_report(&backend, "window", "/cells", json!([cell])).await;
+}
+
+#[tokio::test]
+async fn a_user_keeps_an_arm_guests_draw_anew_and_the_better_arm_is_found() {
+    let pinned = |item: &str| json!([{"item": item}]);
+    let mut row =
+        json!({"kind": "new", "pins": pinned("noir-1"), "experiment": {"pins": pinned("opera-1")}});
+    let backend = open_shop("trial", row.clone()).await;
+    let user = name_adult(&backend, "trial-user", "DE");
+    expect(&user, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+    let mut arms = BTreeSet::new();
+    for _ in 0..12 {
+        arms.insert(ask(&user, "trial").await["arm"].to_string());
+    }
+    assert_eq!(arms.len(), 1);
+
+    // Guests click every list of the main arm, and every fourth of the control.
+    let requests = vec![json!({"request": {"row": "trial", "limit": 2}}); 600];
+    let batch =
+        expect(&backend, "POST /v1/recommendations/batch", json!({"requests": requests})).await;
+    let mut clicks = Vec::new();
+    for (number, list) in batch["answers"].as_array().unwrap().iter().enumerate() {
+        let is_main = list["arm"] == "main";
+        assert_eq!(list["items"][0]["item"], if is_main { "noir-1" } else { "opera-1" });
+        if is_main || number % 4 == 0 {
+            clicks.push(react(list, &number.to_string(), &["view"])["events"][0].take());
+        }
+    }
+    expect(&backend, EVENTS, json!({"events": clicks})).await;
+    let report =
+        fetch_report(&backend, "trial", "/experiments/0/result/clicks/verdict", "better".into())
+            .await;
+    assert_eq!(report["experiments"][0]["places"][0]["group"], "EU-DE");
+    assert_eq!(
+        report["experiments"][0]["age_bands"].as_array().unwrap().len(),
+        1,
+        "one adult is no group"
+    );
+
+    row["experiment"]["share"] = 0.into();
+    let refusal = expect_refusal(&backend, "PUT /v1/rows/trial", row, 400, "above 0").await;
+    assert_eq!(refusal["error"]["field"], "experiment.share");
+    expect(&backend, "PUT /v1/rows/trial", json!({"kind": "new"})).await;
+    fetch_report(&backend, "trial", "/experiments/0/is_running", false.into()).await;
+}
