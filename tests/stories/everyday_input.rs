@@ -151,8 +151,9 @@ async fn an_import_overrides_no_refusal_no_erasure_and_no_border() {
 #[tokio::test]
 async fn a_long_export_has_all_events_in_order_and_the_decisions() {
     let bea = log_in("bea", "US-CA", "us").await;
-    // With ids this long, the events fill more than one page.
-    let id = |number: usize| format!("{number:0128}");
+    // With ids this long, the events fill more than one page. Digits alone would be packed as hexadecimal, which takes a
+    // build for tests minutes, and starves the other stories.
+    let id = |number: usize| format!(".{number:0127}");
     let mut retries = 0;
     for batch in 0..92_usize {
         let event = |n: usize| json!({"id": id(batch * 250 + n), "item": id(0), "kind": "impression", "log_id": id(0).repeat(2), "at": "2026-01-01"});

@@ -34,6 +34,11 @@ impl Formatter for SparseWriter<'_> {
         Ok(())
     }
 
+    /// Clients read doubles. With the shortest digits of a float, they would get another number than the stored one.
+    fn write_f32<W: ?Sized + Write>(&mut self, target: &mut W, value: f32) -> io::Result<()> {
+        self.write_f64(target, value.into())
+    }
+
     fn write_null<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
         let mut text = self.text.borrow_mut();
         match text.last() {
@@ -63,5 +68,10 @@ mod tests {
         let message = json!({"a": null, "b": [{"c": null}, null, {"d": "{", "e": null, "f": ":"}], "g": {}, "h": null});
         let text = String::from_utf8(write_without_nulls(&message).unwrap()).unwrap();
         assert_eq!(text, r#"{"b":[{},null,{"d":"{","f":":"}],"g":{}}"#);
+    }
+
+    #[test]
+    fn a_float_has_all_digits_of_its_value() {
+        assert_eq!(write_without_nulls(&0.1_f32).unwrap(), b"0.10000000149011612");
     }
 }

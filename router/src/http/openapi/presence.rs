@@ -9,6 +9,10 @@ use bailiwick_proto::routes::{BodyKind, Operation};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
+/// The schemas of a row and its parts. Answers have them too, so they allow new fields.
+const ROW_SCHEMAS: [&str; 7] =
+    ["Row", "Pin", "Boost", "Schedule", "Experiment", "Filter", "AttributeCondition"];
+
 /// Returns the names of the schemas that requests use.
 fn list_request_schemas() -> BTreeSet<String> {
     let mut schemas = SchemaSettings::draft2020_12().into_generator();
@@ -23,9 +27,8 @@ fn list_request_schemas() -> BTreeSet<String> {
 pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
     let in_requests = list_request_schemas();
     for (name, schema) in &mut schemas {
-        // Answers have filters too, so their schemas allow new fields.
-        let takes_null = ["Filter", "AttributeCondition"].contains(&name.as_str())
-            || schema.get("additionalProperties").is_some();
+        let takes_null =
+            ROW_SCHEMAS.contains(&name.as_str()) || schema.get("additionalProperties").is_some();
         let (is_answer, mut required) = (!in_requests.contains(name), Vec::new());
         let fields =
             schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten();
