@@ -27,9 +27,12 @@ const PEOPLE_MAX: usize = 2048;
 /// The days after its list on which a reaction still counts.
 const LIST_DAYS_MAX: i64 = 7;
 
+/// The number of lists, and the sketch of their users.
+type ListCounts = (u64, BTreeSet<u32>);
+
 /// The number of lists and their people, by encoded label.
 #[derive(Default)]
-pub(crate) struct UnsentLists(Mutex<BTreeMap<Vec<u8>, (u64, BTreeSet<u32>)>>);
+pub(crate) struct UnsentLists(Mutex<BTreeMap<Vec<u8>, ListCounts>>);
 
 impl EventService {
     pub(in crate::service) fn count_list(&self, label: &ListLabel, person: u32) {

@@ -70,7 +70,7 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
             form {
                 label { "Days " select name="days" { @for period in PERIODS { option selected[period == days] { (period) } } } }
                 label { "Row " input name="row" value=[query.get("row")] placeholder="all"; }
-                button { "Show" }
+                button.button { "Show" }
             }
             @if report.incomplete_days > 0 {
                 p.alert.calm { "Days on which some users are left out, since they were too few: " (report.incomplete_days) "." }
