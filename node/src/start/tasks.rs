@@ -191,14 +191,16 @@ async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
 /// peers said themselves is newer than what the registry had at the start.
 async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
     let mut known: BTreeMap<NodeId, NodeRecord> = BTreeMap::new();
-    let mut ticks = interval(PEER_DIRECTORY_INTERVAL);
+    let (mut ticks, mut is_start) = (interval(PEER_DIRECTORY_INTERVAL), true);
     loop {
         ticks.tick().await;
         let view = parts.control.view();
         for (name, record) in &view.nodes {
             let fresh = match known.get(name) {
                 Some(before) => before != record,
-                None => parts.mesh.peer_directory().get(name).is_none(),
+                None if parts.mesh.peer_directory().get(name).is_none() => true,
+                // The entry may be borrowed, or that of a former node of this name, as after a restore on other hosts.
+                None => !is_start && parts.peer_statuses.read_hello(name, |_, _| ()).is_none(),
             };
             if fresh && *name != parts.context.identity.node_id() {
                 parts.mesh.peer_directory().set_node(name, record.peer_address.clone());
@@ -206,7 +208,7 @@ async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
                 let _ = parts.mesh.get_or_dial(name).now_or_never();
             }
         }
-        known = view.nodes.clone();
+        (known, is_start) = (view.nodes.clone(), false);
         if known.is_empty() {
             borrow_peer_addresses(&parts);
         }
