@@ -2,13 +2,17 @@
 //!
 //! A key is a small issuer. The user that it names in headers is checked as the claims of a token are. A minted token is
 //! signed by the key's domain and names the key in `iss`, so it ends when the key is revoked.
+//!
+//! A domain also mints tokens without a key: its desk shows them to other domains, and its audit to routers. They have
+//! the same limits.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
@@ -28,6 +32,10 @@ use super::{TokenRefusal, TokenScope, TokenVerifier, VerifiedToken};
 /// The start of every key. Scanners for leaked secrets can look for it.
 const KEY_PREFIX: &str = "bwk_";
 const ISSUER_PREFIX: &str = "bailiwick-key:";
+const DOMAIN_PREFIX: &str = "bailiwick-domain:";
+/// The app that a domain's own tokens name.
+const DOMAIN_CLIENT: &str = "bailiwick";
+const DOMAIN_TOKEN_LIFE_S: i64 = 900;
 
 /// The part that a server key has in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,6 +112,27 @@ pub fn mint_user_token(
         "age_band": user.age_band, "age_assurance": user.age_assurance.to_string(),
         "scope": Vec::from_iter(user.scopes.iter().map(|scope| scope.as_str())).join(" "),
     });
+    sign_claims(claims, sign)
+}
+
+/// Returns a token that a domain mints for one of its users, who counts as an adult.
+#[must_use]
+pub fn mint_domain_token(
+    domain: &DomainId,
+    (issuer, subject, home): (&Issuer, &Subject, &Jurisdiction),
+    scope: &str,
+    now: UnixMillis,
+    sign: impl Fn(&str) -> Vec<u8>,
+) -> String {
+    let claims = json!({
+        "iss": format!("{DOMAIN_PREFIX}{domain}"), "aud": AUDIENCE_DEFAULT, "azp": DOMAIN_CLIENT,
+        "iat": now.0 / 1000, "exp": now.0 / 1000 + DOMAIN_TOKEN_LIFE_S,
+        "users_of": issuer, "sub": subject, "home": home, "age_band": "18+", "scope": scope,
+    });
+    sign_claims(claims, sign)
+}
+
+fn sign_claims(claims: Value, sign: impl Fn(&str) -> Vec<u8>) -> String {
     let parts = [json!({"alg": "EdDSA", "typ": "at+jwt"}), claims];
     let input = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     format!("{input}.{}", URL_SAFE_NO_PAD.encode(sign(&input)))
@@ -141,6 +170,18 @@ impl KnownServerKey {
         })
     }
 
+    /// Returns the key that stands for a domain itself, when it speaks for the users of an issuer.
+    fn from_domain(record: &ServerKey, users_of: &str) -> Option<Self> {
+        Self::from_record(&ServerKey {
+            hash: hash_key(&record.domain),
+            scopes: TokenScope::OF_USERS.map(|scope| scope.to_string()).into(),
+            client: DOMAIN_CLIENT.into(),
+            service: "general".into(),
+            users_of: users_of.into(),
+            ..record.clone()
+        })
+    }
+
     fn check_claims(
         &self,
         claims: &TokenClaims,
@@ -173,8 +214,17 @@ impl KnownServerKey {
 #[derive(Default)]
 pub(super) struct ServerKeyTable {
     version: Option<u64>,
-    by_hash: BTreeMap<Vec<u8>, Arc<KnownServerKey>>,
+    /// By domain and hash. All domains can read a hash, and one that states it too must not take the key over.
+    by_hash: BTreeMap<(String, Vec<u8>), Arc<KnownServerKey>>,
     by_issuer: BTreeMap<String, Arc<KnownServerKey>>,
+    domains: BTreeMap<String, ServerKey>,
+}
+
+impl ServerKeyTable {
+    fn find_key(&self, key: &str) -> Option<Arc<KnownServerKey>> {
+        let (domain, _) = key.strip_prefix(KEY_PREFIX)?.split_once('_')?;
+        self.by_hash.get(&(domain.to_owned(), hash_key(key))).cloned()
+    }
 }
 
 impl fmt::Debug for ServerKeyTable {
@@ -185,24 +235,42 @@ impl fmt::Debug for ServerKeyTable {
 
 impl TokenVerifier {
     /// Replaces the server keys, unless they have this version already.
-    pub fn adopt_server_keys(&self, version: u64, records: &[ServerKey]) {
+    pub fn adopt_server_keys(
+        &self,
+        version: u64,
+        records: impl IntoIterator<Item: Borrow<ServerKey>>,
+    ) {
         if self.server_keys.read().version == Some(version) {
             return;
         }
         let mut table = ServerKeyTable { version: Some(version), ..ServerKeyTable::default() };
-        for key in records.iter().filter_map(KnownServerKey::from_record).map(Arc::new) {
-            // All domains can read a hash. One that states it again must not take the key over.
-            table.by_hash.entry(key.record.hash.clone()).or_insert_with(|| Arc::clone(&key));
+        for record in records {
+            let record = record.borrow();
+            if record.name.is_empty() {
+                table.domains.insert(record.domain.clone(), record.clone());
+            }
+            let Some(key) = KnownServerKey::from_record(record).map(Arc::new) else { continue };
+            table.by_hash.insert((record.domain.clone(), record.hash.clone()), Arc::clone(&key));
             table.by_issuer.insert(key.issuer.clone(), key);
         }
         *self.server_keys.write() = Arc::new(table);
+    }
+
+    /// Returns the issuers under whose names a domain may know users.
+    #[must_use]
+    pub fn list_user_issuers(&self, domain: &DomainId) -> BTreeSet<Issuer> {
+        let table = Arc::clone(&self.server_keys.read());
+        let keys = table.by_issuer.values().filter(|key| key.domain == *domain);
+        let providers = self.issuers.iter();
+        let providers = providers.map(|(name, own)| own.rules.users_of.as_ref().unwrap_or(name));
+        keys.filter_map(|key| key.rules.users_of.as_ref()).chain(providers).cloned().collect()
     }
 
     /// Returns whether a bearer is a key that is not known yet, or a token of such a key.
     #[must_use]
     pub fn lacks_server_key(&self, bearer: &str) -> bool {
         if is_server_key(bearer) {
-            return !self.server_keys.read().by_hash.contains_key(&hash_key(bearer));
+            return self.server_keys.read().find_key(bearer).is_none();
         }
         self.verified_tokens.get(bearer).is_none()
             && SignedToken::parse(bearer)
@@ -220,7 +288,7 @@ impl TokenVerifier {
         location: &Jurisdiction,
         now: UnixMillis,
     ) -> Result<VerifiedToken, TokenRefusal> {
-        let known = self.server_keys.read().by_hash.get(&hash_key(key)).cloned();
+        let known = self.server_keys.read().find_key(key);
         let known = known.ok_or(TokenRefusal::UnknownServerKey)?;
         let (mode, sub, home) = match user.sub.as_deref() {
             Some(sub) => (KeyMode::ForUser, sub, user.home.as_deref()),
@@ -246,6 +314,13 @@ impl TokenVerifier {
         claims: &TokenClaims,
     ) -> Result<Option<Arc<KnownServerKey>>, TokenRefusal> {
         let issuer = claims.0.get("iss").and_then(Value::as_str);
+        if let Some(domain) = issuer.and_then(|issuer| issuer.strip_prefix(DOMAIN_PREFIX)) {
+            let users_of = claims.0.get("users_of").and_then(Value::as_str).unwrap_or_default();
+            let table = self.server_keys.read();
+            let key = table.domains.get(domain);
+            let key = key.and_then(|record| KnownServerKey::from_domain(record, users_of));
+            return key.map(|key| Some(Arc::new(key))).ok_or(TokenRefusal::Issuer);
+        }
         let find = |issuer| self.server_keys.read().by_issuer.get(issuer).cloned();
         let minter = issuer.filter(|issuer| issuer.starts_with(ISSUER_PREFIX)).map(find);
         minter.map(|found| found.ok_or(TokenRefusal::UnknownServerKey)).transpose()
@@ -278,7 +353,7 @@ mod tests {
         let verifier = TokenVerifier::open(TokenSettings::default()).unwrap();
         assert!(verifier.lacks_server_key(&key));
         let copy = ServerKey { domain: "us".into(), ..record.clone() };
-        verifier.adopt_server_keys(1, &[record.clone(), copy]);
+        verifier.adopt_server_keys(1, &[copy.clone(), record.clone(), copy]);
 
         let ann = NamedUser {
             sub: Some("ann".into()),

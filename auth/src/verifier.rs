@@ -23,7 +23,7 @@ use super::{TokenRefusal, TokenSettings, TokenSetupError, VerifiedToken, crypto}
 /// Verifies the tokens of all trusted issuers.
 #[derive(Debug)]
 pub struct TokenVerifier {
-    issuers: BTreeMap<Issuer, TrustedIssuer>,
+    pub(super) issuers: BTreeMap<Issuer, TrustedIssuer>,
     pub(super) verified_tokens: VerifiedTokenCache,
     pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
     subject_warning: Once,

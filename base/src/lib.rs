@@ -4,6 +4,7 @@ pub mod backoff;
 pub mod clock;
 pub mod config_file;
 pub mod durable;
+pub mod marker_watch;
 pub mod secret;
 pub mod signal;
 pub mod stagger;

@@ -8,7 +8,7 @@ use bailiwick_lab::eval;
 use clap::{Parser, Subcommand};
 
 use crate::telemetry::{LogFormat, Telemetry};
-use crate::{bench, cluster, import, learn, machine, pki, policy, serve};
+use crate::{bench, cluster, import, learn, machine, pki, policy, rights, serve};
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
 #[derive(Debug, Parser)]
@@ -51,6 +51,12 @@ enum CliCommand {
     /// Check, explain and compare policy packs, and change the law of a cluster.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
+    /// Find, export and erase a named person.
+    #[command(subcommand)]
+    User(rights::UserCommand),
+    /// Verify and replay the decision log, report to a regulator, and check that data stay home.
+    #[command(subcommand)]
+    Audit(rights::AuditCommand),
     /// Create CAs, keys and certificates.
     #[command(subcommand)]
     Pki(pki::PkiCommand),
@@ -73,6 +79,8 @@ pub fn main() -> ExitCode {
     let _telemetry = Telemetry::start(log_format, is_server);
     match command {
         CliCommand::Policy(command) => command.run(&mut stdout().lock(), &mut stderr().lock()),
+        CliCommand::User(command) => block_on(command.run(&mut stdout())),
+        CliCommand::Audit(command) => block_on(command.run(&mut stdout())),
         CliCommand::Pki(command) => block_on(pki::run(command)),
         CliCommand::Cluster(args) => block_on(args.run()),
         CliCommand::Status(args) => block_on(args.run()),

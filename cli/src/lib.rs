@@ -9,6 +9,7 @@ mod learn;
 mod machine;
 pub mod pki;
 pub mod policy;
+mod rights;
 pub mod serve;
 mod setup;
 mod telemetry;

@@ -29,6 +29,7 @@ pub struct ApiClient {
     token: Option<Arc<TokenSource>>,
     headers: HeaderMap,
     deadline: Duration,
+    response_bytes_max: usize,
 }
 
 impl std::fmt::Debug for ApiClient {
@@ -60,6 +61,7 @@ impl ApiClient {
             token: None,
             headers: HeaderMap::new(),
             deadline: DEADLINE,
+            response_bytes_max: RESPONSE_BYTES_MAX,
         })
     }
 
@@ -99,6 +101,12 @@ impl ApiClient {
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         Self { deadline, ..self.clone() }
+    }
+
+    /// Returns the same client for responses of any size, such as an export.
+    #[must_use]
+    pub fn without_size_limit(&self) -> Self {
+        Self { response_bytes_max: usize::MAX, ..self.clone() }
     }
 
     /// The router's address.
@@ -193,7 +201,7 @@ impl ApiClient {
         let response =
             request.send().await.map_err(|error| self.unreachable_error(&error.without_url()))?;
         let (head, body) = http::Response::from(response).into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        let body = Limited::new(body, self.response_bytes_max).collect().await;
         let body = body.map_err(|error| self.unreachable_error(error.as_ref()))?.to_bytes();
         Ok(RawResponse { status: head.status, headers: head.headers, body })
     }

@@ -105,6 +105,29 @@ impl RouterArgs {
         Ok((clients.next().ok_or(NO_TOKEN)?, clients.collect()))
     }
 
+    /// Creates a client for each token of the flags, and at least one. Without tokens, a member of staff of each domain
+    /// of the development cluster calls that domain's router.
+    ///
+    /// # Errors
+    /// As [`RouterArgs::connect`].
+    pub fn connect_as_staff(&self) -> Result<Vec<ApiClient>, ClientError> {
+        let client = self.connect_without_token()?;
+        if !self.token.is_empty() || !self.token_file.is_empty() {
+            return self.open_tokens().map(|token| Ok(client.with_token_source(token?))).collect();
+        }
+        self.find_dev_router().ok_or(NO_TOKEN)?;
+        let connect = |router: DevRouter| {
+            let person = StaffMember::find_in_domain(&router.domain).ok_or(NO_TOKEN)?;
+            let client = client.with_address(&router.api_url())?;
+            Ok(client.with_token_source(self.open_dev_token(
+                person.handle,
+                router,
+                STAFF_SCOPES,
+            )?))
+        };
+        DevRouter::list_all(&self.layout()).into_iter().map(connect).collect()
+    }
+
     /// Returns the one token of the flags, if they give one.
     ///
     /// # Errors

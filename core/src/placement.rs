@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{DomainId, GroupId, NodeId, NodeName, RegionId};
+use crate::rng::CounterRng;
 
 /// The most voters of a group that spans domains.
 pub const GLOBAL_VOTERS_MAX: usize = 5;
@@ -95,6 +96,47 @@ pub fn choose_members(group: &GroupId, nodes: &[NodeLocation]) -> GroupMembers {
     GroupMembers { voters, learners }
 }
 
+/// Chooses the nodes that hold each of a domain's `count` users groups. The first holder of a group should lead it.
+///
+/// A group's holders stand in as many regions as there are. Within that rule no node gets more than its share. A hash
+/// ranks the pairs of group and node, so most groups stay where they are when a node comes or goes.
+#[must_use]
+pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocation>> {
+    let copies = DOMAIN_VOTERS_MAX.min(nodes.len());
+    let regions = BTreeSet::from_iter(nodes.iter().map(|node| &node.region)).len();
+    let mut pairs =
+        Vec::from_iter((0..count).flat_map(|group| nodes.iter().map(move |n| (group, n))));
+    pairs.sort_by_cached_key(|(group, node)| rank_node((*group).into(), node));
+    let mut holders: Vec<Vec<&NodeLocation>> = vec![Vec::new(); count.into()];
+    let mut held: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
+    let mut share = (copies * usize::from(count)).div_ceil(nodes.len().max(1));
+    while holders.iter().any(|chosen| chosen.len() < copies) {
+        for &(group, node) in &pairs {
+            let Some(chosen) = holders.get_mut(usize::from(group)) else { continue };
+            let load = held.entry(node).or_default();
+            let in_region = chosen.iter().filter(|other| other.region == node.region).count();
+            let has_room = chosen.len() < copies && in_region < copies.div_ceil(regions);
+            if has_room && *load < share && !chosen.contains(&node) {
+                *load += 1;
+                chosen.push(node);
+            }
+        }
+        // Where regions differ in size, the nodes of a small one take more than their share.
+        share += 1;
+    }
+    let mut led: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
+    for chosen in &mut holders {
+        chosen.sort_by_key(|node| (led.get(node).copied(), held.get(node)));
+        chosen.iter().take(1).for_each(|node| *led.entry(node).or_default() += 1);
+    }
+    holders
+}
+
+fn rank_node(group: u64, node: &NodeLocation) -> u64 {
+    let mix = |hash, byte: u8| CounterRng::new(hash).draw_u64(byte.into());
+    node.name.as_str().bytes().fold(group, mix)
+}
+
 fn odd_at_most(n: usize) -> usize {
     if n == 0 || n % 2 == 1 { n } else { n - 1 }
 }
@@ -122,6 +164,45 @@ fn round_robin_by_region<T: Copy>(queues: Vec<Vec<T>>) -> Vec<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn list_sites(regions: &[usize]) -> Vec<NodeLocation> {
+        let site = |(region, number)| NodeLocation {
+            name: format!("eu-r{region}-{number}").parse().unwrap(),
+            domain: "eu".parse().unwrap(),
+            region: format!("eu-r{region}").parse().unwrap(),
+        };
+        let sizes = regions.iter().enumerate();
+        sizes.flat_map(|(at, size)| (0..*size).map(move |number| (at, number))).map(site).collect()
+    }
+
+    #[test]
+    fn twelve_groups_and_their_leaders_spread_evenly_over_nodes_and_regions() {
+        for regions in [&[3][..], &[1, 1, 1], &[4], &[2, 2, 2], &[9], &[3, 3, 3], &[5, 4], &[4; 3]]
+        {
+            let sites = list_sites(regions);
+            let groups = spread_groups(12, &sites);
+            for holders in &groups {
+                assert_eq!(BTreeSet::from_iter(holders).len(), 3);
+                let used = BTreeSet::from_iter(holders.iter().map(|node| &node.region));
+                assert_eq!(used.len(), regions.len(), "{regions:?}");
+            }
+            for site in &sites {
+                let held = groups.iter().filter(|holders| holders.contains(&site)).count();
+                let led = groups.iter().filter(|holders| holders[0] == site).count();
+                assert!(held <= 36 / sites.len() + 1, "{regions:?}: {held}");
+                assert!(led <= 12 / sites.len() + 1, "{regions:?}: {led}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_tenth_node_leaves_most_copies_where_they_are() {
+        let [nine, ten] = [list_sites(&[3, 3, 3]), list_sites(&[3, 3, 4])];
+        let pairs = spread_groups(12, &nine).into_iter().zip(spread_groups(12, &ten));
+        let moved = pairs.map(|(old, new)| new.iter().filter(|node| !old.contains(node)).count());
+        let moved: usize = moved.sum();
+        assert!((1..=4).contains(&moved), "{moved}");
+    }
 
     fn sites(spec: &[(&str, &str, &str)]) -> Vec<NodeLocation> {
         spec.iter()

@@ -224,6 +224,30 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickErasureLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickRequestLate
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_late_requests{instance="bad"}', values: 2x90}
+      - {series: 'bailiwick_late_requests{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickRequestLate", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickRequestLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickPublicValueLow
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_value_alerts{instance="bad"}', values: 2x90}
+      - {series: 'bailiwick_value_alerts{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickPublicValueLow", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickPublicValueLow, eval_time: 4m, exp_alerts: []}
   - name: BailiwickUnreadableUsers
     interval: 1m
     input_series:

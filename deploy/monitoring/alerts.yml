@@ -134,6 +134,20 @@ groups:
         annotations:
           summary: "{{ $value }} erasures near or pass their legal deadline"
           runbook: docs/runbook.md#bailiwickerasurelate
+      - alert: BailiwickRequestLate
+        expr: bailiwick_late_requests > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} requests of users near or pass their legal deadline"
+          runbook: docs/runbook.md#bailiwickrequestlate
+      - alert: BailiwickPublicValueLow
+        expr: bailiwick_value_alerts > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} figures of public value have left their bounds"
+          runbook: docs/runbook.md#bailiwickpublicvaluelow
       - alert: BailiwickUnreadableUsers
         expr: bailiwick_unreadable_users > 0
         for: 5m

@@ -56,6 +56,8 @@ pub struct Ledger {
     pub(crate) registry: NodeRegistry,
     pub(crate) machines: MachineRecords,
     pub(crate) packs: PackArchive,
+    /// The packs from before the first statement.
+    first_packs: PackArchive,
     pub(crate) claims: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) hosts: BTreeMap<Jurisdiction, DomainId>,
     pub(crate) staff: BTreeMap<DomainId, DomainStaff>,
@@ -126,13 +128,19 @@ impl Ledger {
             }
             Content::Staff(signed) => return self.check_staff_statement(origin, signed),
             Content::Start(draft) => return self.check_start(origin, draft),
-            Content::Settle(reached) => {
-                let ends_some =
-                    self.spreading_positions(domain).any(|position| position <= *reached);
-                require(ends_some, LedgerRefusal::AlreadyStated)?;
+            Content::Settle(reached) => self.check_settling(domain, *reached)?,
+            Content::SettleStatement(signature) => {
+                let reached =
+                    self.find_position(signature).ok_or(LedgerRefusal::NotFound("statement"))?;
+                self.check_settling(domain, reached)?;
             }
         }
         Ok(StatementVerdict::Accepted)
+    }
+
+    fn check_settling(&self, domain: &DomainId, reached: u64) -> Result<(), LedgerRefusal> {
+        let ends_some = self.spreading_positions(domain).any(|position| position <= reached);
+        require(ends_some, LedgerRefusal::AlreadyStated)
     }
 
     /// Adds an entry that [`Ledger::judge`] returned, now or before a restart.
@@ -179,6 +187,9 @@ impl Ledger {
                 None => self.start_draft(&draft)?,
             },
             Content::Settle(reached) => self.settle_changes(domain, reached),
+            Content::SettleStatement(signature) => {
+                self.settle_changes(domain, self.find_position(&signature)?)
+            }
         }
         Some(())
     }
@@ -205,6 +216,7 @@ impl Ledger {
             }
             _ => return,
         }
+        self.first_packs.clone_from(&self.packs);
         let mut bytes = Vec::new();
         row.encode(&mut bytes);
         self.unsigned_rows.insert(key.to_vec(), hash_parts(&[key, &bytes]));
@@ -223,6 +235,30 @@ impl Ledger {
             || hash_parts(&Vec::from_iter(self.unsigned_rows.values().map(|h| h.as_slice())));
         let digest = self.entries.last().map_or_else(unsigned, |last| last.digest);
         LedgerHead { position: self.position(), digest: digest.to_vec() }
+    }
+
+    /// Returns a number that differs between ledgers with other statements.
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        self.entries
+            .last()
+            .and_then(|last| last.digest.first_chunk())
+            .map_or(0, |start| u64::from_be_bytes(*start))
+    }
+
+    /// Iterates over the statements after a position.
+    pub fn list_statements(&self, after: u64) -> impl Iterator<Item = &DomainStatement> {
+        let later = self.entries.iter().skip(usize::try_from(after).unwrap_or(usize::MAX));
+        later.filter_map(|chained| chained.entry.statement.as_ref())
+    }
+
+    /// Returns the position of the statement with a signature.
+    #[must_use]
+    pub fn find_position(&self, signature: &[u8]) -> Option<u64> {
+        let is_it = |chained: &Arc<ChainedEntry>| {
+            chained.entry.statement.as_ref().is_some_and(|it| it.signature == signature)
+        };
+        self.entries.iter().rposition(is_it).map(|index| index as u64 + 1)
     }
 
     /// Returns whether this ledger begins with the whole of another one.
@@ -284,6 +320,31 @@ impl Ledger {
             .in_force()
             .with_suspensions(&self.suspensions_except(None))
             .with_hosts(self.list_hosts())
+    }
+
+    /// Returns the time by which each statement and all earlier ones of its domain were made. A domain that was alone
+    /// has statements that are older than those before them.
+    pub fn list_statement_times(&self) -> impl Iterator<Item = UnixMillis> {
+        self.list_statements(0).scan(BTreeMap::new(), |latest, statement| {
+            let at = open_statement(statement).map(|(origin, _)| origin.at).unwrap_or_default();
+            let latest = latest.entry(&statement.domain).or_insert(at);
+            *latest = at.max(*latest);
+            Some(*latest)
+        })
+    }
+
+    /// Returns the law that follows from the statements up to a time.
+    #[must_use]
+    pub fn restore_law(&self, until: UnixMillis) -> PackSet {
+        let mut past = Self { packs: self.first_packs.clone(), ..Self::default() };
+        for (chained, at) in self.entries.iter().zip(self.list_statement_times()) {
+            if at <= until {
+                // A statement about a node from before the ledger may fail here. It changes no law.
+                past.record_content(&chained.entry);
+            }
+            past.entries.push(Arc::clone(chained));
+        }
+        past.law_in_force()
     }
 
     pub(crate) fn suspensions_except(&self, lifted: Option<&String>) -> Vec<Suspension> {

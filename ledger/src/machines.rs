@@ -184,7 +184,18 @@ impl Ledger {
         &self.machines.server_keys
     }
 
-    /// Returns those of one domain.
+    /// Returns the server keys, and then a record without a name for each domain. The domain's own key signs the tokens of
+    /// its desk and of its audits.
+    pub fn list_minters(&self) -> impl Iterator<Item = ServerKey> {
+        let domains = self.domain_keys.iter().map(|(domain, key)| ServerKey {
+            domain: domain.to_string(),
+            signer: key.0.into(),
+            ..ServerKey::default()
+        });
+        self.server_keys().iter().cloned().chain(domains)
+    }
+
+    /// Returns the server keys of one domain.
     pub fn list_server_keys(&self, domain: &DomainId) -> impl Iterator<Item = &ServerKey> {
         self.server_keys().iter().filter(move |key| key.domain == domain.as_str())
     }

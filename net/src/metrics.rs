@@ -2,6 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
+use bailiwick_base::marker_watch::MarkerWatch;
 use bailiwick_core::error_kind::ErrorKind;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -37,6 +38,8 @@ impl CallDirection {
 /// All metrics of the mesh.
 #[derive(Debug, Default)]
 pub struct NetMetrics {
+    /// Sees all that this process receives, for the audit of residency.
+    pub received_markers: MarkerWatch,
     pub(crate) dials: Counter,
     pub(crate) dial_failures: Counter,
     pub(crate) handshake_failures: Counter,

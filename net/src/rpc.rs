@@ -116,6 +116,14 @@ rpc_methods! {
     DecisionFiles = 279, "decision_files";
     /// Asks whether the files of a domain still hold a slice that it has erased.
     SliceFiles = 280, "slice_files";
+    /// Looks for the made-up persons of other domains.
+    ResidencySearch = 281, "residency_search";
+    /// Fetches rows of a users group from a node that holds it.
+    GroupRows = 282, "group_rows";
+    /// Fetches the statements that a domain has ordered, and so renews the lease on its law.
+    DomainLaw = 283, "domain_law";
+    /// Asks a node to heed a statement of the sender's domain.
+    StatementNotice = 284, "statement_notice";
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

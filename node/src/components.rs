@@ -7,6 +7,7 @@ use bailiwick_net::Mesh;
 use crate::catalog::ItemCatalog;
 use crate::cluster::{ControlClient, PeerStatuses, RaftGroups};
 use crate::control::ControlState;
+use crate::domain_order::DomainOrder;
 use crate::event_buffer::EventBuffer;
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
@@ -29,6 +30,8 @@ pub struct NodeComponents {
     pub control: Arc<ControlState>,
     /// Signs and proposes changes of `control`.
     pub control_client: Arc<ControlClient>,
+    /// Orders this domain's law, and follows that of all domains.
+    pub order: Arc<DomainOrder>,
     /// The counts of what this node has refused its peers.
     pub refusals: Arc<RefusalCounters>,
     /// The items in memory.

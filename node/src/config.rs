@@ -20,7 +20,7 @@ use serde::Deserialize;
 
 pub use self::cluster::{ClusterSettings, RawCluster};
 pub use self::learning::RawLearning;
-pub use self::ranking::{RankingConfig, RawRanking};
+pub use self::ranking::{RankingConfig, RawRanking, ValueBounds};
 pub use self::storage::{RawStorage, StorageSettings};
 use crate::cluster::SeedPeer;
 use crate::crypto::{KeyFolder, VaultTransit};
@@ -64,8 +64,8 @@ pub struct RawConfig {
     /// The peers to contact first. Without `cluster.founding_permit`, a new cluster begins once all have answered.
     #[serde(default)]
     pub seeds: Vec<RawSeed>,
-    /// The number of Raft groups that share the domain's users, 1 to 256. More spread the leaders' work.
-    /// It is fixed once the domain exists.
+    /// The number of Raft groups that share the domain's users, 1 to 256. Each stands on three nodes.
+    /// `cluster init` sets 12. It is fixed once the domain exists.
     #[schemars(extend("default" = USERS_GROUPS_DEFAULT))]
     pub users_groups: Option<u16>,
     /// The public URL of the domain's routers. Other domains send its users there.

@@ -11,6 +11,7 @@ pub mod consent_receipt;
 pub mod control;
 pub mod crypto;
 pub mod decision_log;
+pub mod domain_order;
 pub mod environment;
 pub mod event_buffer;
 #[cfg(feature = "fuzzing")]
@@ -27,6 +28,7 @@ pub mod proofs;
 pub mod recommend;
 pub mod revision;
 pub mod service;
+pub mod shards;
 pub mod start;
 pub mod upkeep;
 pub mod users;

@@ -11,6 +11,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 
 use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
@@ -70,6 +71,7 @@ impl Collector for NodeMetrics {
         self.encode_authority(&mut encoder)?;
         self.encode_machine(&mut encoder)?;
         self.encode_upkeep(&mut encoder)?;
+        self.encode_audit(&mut encoder)?;
         self.encode_ages(&mut encoder)
     }
 }
@@ -79,9 +81,35 @@ impl NodeMetrics {
         Self(components, cluster)
     }
 
+    /// Returns a registry with these metrics and those of the links.
+    pub(crate) fn into_registry(self) -> Registry {
+        let mut registry = Registry::with_prefix("bailiwick");
+        self.0.mesh.metrics().register(&mut registry);
+        registry.register_collector(Box::new(self));
+        registry
+    }
+
+    fn encode_audit(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let status = &self.0.machine.audit;
+        for (name, help, value) in [
+            ("value_alerts", "Figures of public value outside their bounds", &status.value_alerts),
+            ("late_requests", "Open requests near or past their deadline", &status.late_cases),
+        ] {
+            let gauge = ConstGauge::new(u64_to_i64(value.load(Ordering::Relaxed)));
+            gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
+        }
+        let markers = status.leaked_markers.lock().join(" ");
+        if markers.is_empty() {
+            return Ok(());
+        }
+        let (name, help) = ("audit_self_test", "A leak that an audit has planted");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        ConstGauge::new(1).encode(family.encode_family(&[("markers", markers.as_str())])?)
+    }
+
     fn encode_groups(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let rows: Vec<GroupMetrics> =
-            self.0.groups.iter().map(|group| GroupMetrics::from_group(group)).collect();
+            self.0.groups.iter().map(|group| GroupMetrics::from_group(&group)).collect();
         let mut family = |name: &str, help: &str, value: &dyn Fn(&GroupMetrics) -> i64| {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             rows.iter().try_for_each(|row| {

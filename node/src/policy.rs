@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{ApplicableLaw, LimitKind, PackSet};
+use bailiwick_core::policy::{ApplicableLaw, JurisdictionRules, LimitKind, PackSet};
 use jiff::civil::Date;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::cluster::{PeerStatuses, RaftGroup};
+use crate::cluster::PeerStatuses;
 use crate::control::ControlState;
+use crate::domain_order::LawLeases;
 use crate::environment::Clock;
 
 /// The most pairs of home and location whose resolved law is cached.
@@ -25,8 +26,8 @@ const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
 /// Resolves the law for a home and a location. It caches the result until the packs or the day change.
 pub struct PolicyResolver {
     control: Arc<ControlState>,
-    group: Arc<RaftGroup>,
-    lease: Duration,
+    domain: DomainId,
+    pub(crate) leases: Arc<LawLeases>,
     /// True while another node of the domain knows statements that this one lacks.
     is_disputed: AtomicBool,
     cache: Mutex<ResolverCache>,
@@ -40,44 +41,47 @@ struct ResolverCache {
 }
 
 impl PolicyResolver {
-    /// A resolver for the packs in `control`. They are valid for at most `lease` after `group` last confirmed them.
-    #[must_use]
-    pub fn new(control: Arc<ControlState>, group: Arc<RaftGroup>, lease: Duration) -> Self {
-        Self { control, group, lease, is_disputed: false.into(), cache: Mutex::default() }
+    /// A resolver for a node of `domain`.
+    pub(crate) fn new(
+        control: Arc<ControlState>,
+        domain: DomainId,
+        leases: Arc<LawLeases>,
+    ) -> Self {
+        Self { control, domain, leases, is_disputed: false.into(), cache: Mutex::default() }
     }
 
-    /// Returns the time left of the lease; zero once it has expired.
+    /// Returns the time left of the lease on this domain's law; zero once it has expired.
     #[must_use]
     pub fn lease_left(&self) -> Duration {
-        let age = self.group.staleness().filter(|_| !self.is_disputed.load(Ordering::Relaxed));
-        age.map_or(Duration::ZERO, |age| self.lease.saturating_sub(age))
+        match self.is_disputed.load(Ordering::Relaxed) {
+            true => Duration::ZERO,
+            false => self.leases.left_of(&self.domain),
+        }
     }
 
     /// Ends the lease while this node's ledger is not that of its domain. A leader can't forge statements, but it could
     /// show each node other ones, and confirm them all. Runs until it is cancelled.
-    pub async fn compare_ledgers(
-        self: Arc<Self>,
-        domain: DomainId,
-        peers: Arc<PeerStatuses>,
-        clock: Clock,
-    ) {
+    pub async fn compare_ledgers(self: Arc<Self>, peers: Arc<PeerStatuses>, clock: Clock) {
         let mut agreed_at = Instant::now();
         let mut ticks = steady_ticks(COMPARISON_INTERVAL);
         loop {
-            let (own, hellos) = (Arc::clone(&self.control.view().ledger), peers.latest_hellos());
+            let (own, hellos) =
+                (Arc::clone(&self.control.view().shared_ledger), peers.latest_hellos());
             let since = clock().plus_ms(-HELLO_AGE_MS_MAX);
-            let domestic =
-                hellos.iter().filter(|(peer, (_, _, at))| peer.domain == domain && *at > since);
+            let domestic = hellos
+                .iter()
+                .filter(|(peer, (_, _, at))| peer.domain == self.domain && *at > since);
             let heads =
                 domestic.filter_map(|(peer, (_, hello, _))| Some((peer, hello.ledger.as_ref()?)));
             let differing =
                 heads.filter(|(_, head)| !own.extends(head)).min_by_key(|(_, head)| head.position);
-            if differing.is_none() {
+            // Without `control` no node can catch up.
+            if differing.is_none() || self.leases.is_alone() {
                 agreed_at = Instant::now();
             }
             // A node that is only behind gets the time of a lease to catch up.
             let dispute = differing.filter(|(_, head)| {
-                head.position <= own.position() || agreed_at.elapsed() > self.lease
+                head.position <= own.position() || agreed_at.elapsed() > self.leases.duration
             });
             let was_disputed = self.is_disputed.swap(dispute.is_some(), Ordering::Relaxed);
             if let Some((peer, _)) = dispute.filter(|_| !was_disputed) {
@@ -132,7 +136,43 @@ impl PolicyResolver {
         self.control.view().domains.contains_key(domain)
     }
 
-    /// Returns the law that applies. If the lease has expired, or `now` has no date, every place counts as STRICT.
+    /// Returns the law that a decision must obey: a place is STRICT without a lease on each domain that may change it.
+    #[must_use]
+    pub fn apply_leases(
+        &self,
+        known: &Arc<ApplicableLaw>,
+        (home, location): (&Jurisdiction, &Jurisdiction),
+    ) -> Arc<ApplicableLaw> {
+        if self.leases.are_all_held() {
+            return Arc::clone(known);
+        }
+        let find_strict = |place, rules| {
+            (!self.is_leased(place, rules))
+                .then(|| PackSet::empty().resolve_place(place, Date::ZERO))
+        };
+        match (find_strict(home, &known.home), find_strict(location, &known.location)) {
+            (None, None) => Arc::clone(known),
+            (home, location) => Arc::new(ApplicableLaw::new(
+                home.unwrap_or_else(|| known.home.clone()),
+                location.unwrap_or_else(|| known.location.clone()),
+            )),
+        }
+    }
+
+    fn is_leased(&self, place: &Jurisdiction, rules: &JurisdictionRules) -> bool {
+        let view = self.control.view();
+        let places = rules.files().map(|file| file.pack()).chain([place]);
+        let host = rules.domain.clone().filter(|domain| view.domains.contains_key(domain));
+        let mut authors =
+            places.filter_map(|place| view.shared_ledger.find_owner(place)).chain(host).peekable();
+        match authors.peek() {
+            Some(_) => authors.all(|domain| !self.leases.left_of(&domain).is_zero()),
+            None => rules.resolution.is_strict() || !self.leases.control_left().is_zero(),
+        }
+    }
+
+    /// Returns the law as this node last knew it. If the lease on this domain's law has run out, or `now` has no date,
+    /// every place counts as STRICT.
     #[must_use]
     pub fn resolve(
         &self,

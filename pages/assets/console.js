@@ -1,5 +1,6 @@
 // Connects the console's forms to the person's key, and loads the parts of a page that change.
 
+import { startDesk } from "./desk.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
 
 const TYPING_PAUSE_MS = 250;
@@ -113,6 +114,24 @@ function startEditor(source) {
   find("#check").onclick = ({ target }) => target.dataset.line && selectLine(source, Number(target.dataset.line));
 }
 
+/** Reads the rule of the form back as a sentence, and adds it to the file. */
+function startRuleForm(form, source) {
+  const load = createLoader(find("#sentence"));
+  const readBack = () => load("/console/rule", Object.fromEntries(new FormData(form)));
+  form.addEventListener("input", readBack);
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    await readBack();
+    const rule = find("#sentence [data-rule]")?.dataset.rule;
+    if (!rule) return;
+    source.value = source.value.trimEnd() + rule;
+    source.dispatchEvent(new Event("input"));
+    form.reset();
+    find("#sentence").replaceChildren("The rule is in the draft. Sign the draft below.");
+  });
+  readBack();
+}
+
 function startTrial(form) {
   const load = createLoader(find("#answer"), "#answer");
   form.addEventListener("change", () => {
@@ -152,6 +171,8 @@ async function watchCluster(target) {
 find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
 find("#notice").onclick = () => find("#notice").replaceChildren();
 if (find("#source")) startEditor(find("#source"));
+if (find("#rule")) startRuleForm(find("#rule"), find("#source"));
+if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
 if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);

@@ -26,13 +26,25 @@ pub(crate) const LOGO: Asset = embed!("logo.svg", "image/svg+xml");
 pub(crate) const SHOP_SCRIPT: Asset = embed!("shop.js", "text/javascript");
 pub(crate) const REFERENCE_SCRIPT: Asset = embed!("reference.js", "text/javascript");
 pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript");
+pub(crate) const MY_DATA_SCRIPT: Asset = embed!("my-data.js", "text/javascript");
+const DESK_SCRIPT: Asset = embed!("desk.js", "text/javascript");
+const DOWNLOAD_SCRIPT: Asset = embed!("download.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 /// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 6] =
-    [STYLE, LOGO, SHOP_SCRIPT, REFERENCE_SCRIPT, CONSOLE_SCRIPT, SIGNING_SCRIPT];
+pub const ASSETS: [Asset; 9] = [
+    STYLE,
+    LOGO,
+    SHOP_SCRIPT,
+    REFERENCE_SCRIPT,
+    CONSOLE_SCRIPT,
+    SIGNING_SCRIPT,
+    MY_DATA_SCRIPT,
+    DESK_SCRIPT,
+    DOWNLOAD_SCRIPT,
+];
 
 /// The headers that keep a page to its own origin, and out of other sites' frames.
 pub const SECURITY_HEADERS: [(&str, &str); 3] = [

@@ -1,6 +1,6 @@
 //! The frame around every page: head, navigation and footer.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::assets::{Asset, LOGO, STYLE};
 
@@ -17,6 +17,8 @@ pub enum SiteKind {
     Entrance,
     /// The public page of the law.
     PublicLaw,
+    /// The page of a user's own data.
+    MyData,
 }
 
 impl SiteKind {
@@ -33,9 +35,12 @@ impl SiteKind {
                 ("/console/suspensions", "Suspensions"),
                 ("/console/keys", "Keys"),
                 ("/console/log", "Log"),
+                ("/console/requests", "Requests"),
+                ("/console/audit", "Regulator"),
                 ("/console/report", "Report"),
                 ("/console/cluster", "Cluster"),
             ],
+            Self::MyData => &[("/me", "My data")],
             Self::Entrance => &[("/console", "Console")],
             Self::PublicLaw => &[("/law", "The law in force")],
         }
@@ -89,6 +94,24 @@ impl PageFrame<'_> {
         };
         page.into_string()
     }
+}
+
+/// Renders a file that needs no server: it has its style in it, and runs no script.
+pub(crate) fn render_file(title: &str, content: &Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="content-security-policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                title { (title) }
+                style { (PreEscaped(STYLE.text)) }
+            }
+            body.file { main.console { (content) } }
+        }
+    };
+    page.into_string()
 }
 
 /// Renders a page that says what went wrong and what to do.

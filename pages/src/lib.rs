@@ -7,8 +7,10 @@ mod assets;
 pub mod console;
 mod icon;
 mod layout;
+mod my_data;
 pub mod reference;
 pub mod shop;
 
 pub use assets::{ASSETS, Asset, ROW_SCRIPT, SECURITY_HEADERS};
 pub use layout::{SiteKind, render_problem};
+pub use my_data::render_my_data;

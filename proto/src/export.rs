@@ -110,6 +110,9 @@ macro_rules! exports {
 exports! {
     peer::Hello,
     peer::LedgerHead,
+    peer::DomainLawRequest,
+    crate::store::DomainLaw,
+    peer::StatementNotice,
     peer::ReplayRequest,
     peer::DecisionFileRequest,
     peer::ReceiptRequest,

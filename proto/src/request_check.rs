@@ -45,6 +45,15 @@ checked_requests! {
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
     MoveRequest: |r| validate::parse_former_home(r).map(drop);
     EraseRequest: |_| Ok(());
+    ResetRequest: |_| Ok(());
+    ComplaintRequest: validate::check_complaint;
+    DeskRequest: |r| validate::validate_desk_request(r).map(drop);
+    ListCasesRequest: |_| Ok(());
+    AnswerCaseRequest: |r| validate::parse_erasure_id(&r.id).and(validate::check_free_text("answer", &r.answer));
+    LogAuditRequest: |r| validate::parse_period(r.from(), r.to()).map(drop);
+    AuditReportRequest: |r| validate::parse_period(r.from(), r.to()).map(drop);
+    CreateProbeRequest: |_| Ok(());
+    ResidencyRequest: validate::check_probes;
     GetErasureRequest: |r| validate::parse_erasure_id(&r.id).map(drop);
     GetItemRequest: |r| validate::parse_item_id(&r.item).map(drop);
     DeleteItemRequest: |r| validate::parse_item_id(&r.item).map(drop);

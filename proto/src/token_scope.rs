@@ -28,11 +28,15 @@ pub enum TokenScope {
     ClusterAdmin,
     /// Reading the report of lists and experiments.
     ReportsRead,
+    /// Finding, exporting and erasing any user of one domain, and answering complaints.
+    PrivacyRequests,
+    /// Checking the decision log and residency, and reading the regulator's report.
+    AuditRead,
 }
 
 impl TokenScope {
     /// All scopes.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Recommend,
         Self::Events,
         Self::Person,
@@ -44,6 +48,8 @@ impl TokenScope {
         Self::PolicyApprove,
         Self::ClusterAdmin,
         Self::ReportsRead,
+        Self::PrivacyRequests,
+        Self::AuditRead,
     ];
 
     /// The scopes that users have for themselves. A token that a server key mints has no others.
@@ -59,6 +65,8 @@ impl TokenScope {
                 | Self::PolicyApprove
                 | Self::ClusterAdmin
                 | Self::ReportsRead
+                | Self::PrivacyRequests
+                | Self::AuditRead
         )
     }
 
@@ -77,6 +85,8 @@ impl TokenScope {
             Self::PolicyApprove => "policy:approve",
             Self::ClusterAdmin => "cluster:admin",
             Self::ReportsRead => "reports:read",
+            Self::PrivacyRequests => "privacy:requests",
+            Self::AuditRead => "audit:read",
         }
     }
 }

@@ -24,6 +24,7 @@ mod filter;
 mod item;
 mod json;
 mod patch;
+mod rights;
 mod row;
 mod text;
 mod time;
@@ -39,6 +40,10 @@ pub use filter::ItemFilter;
 pub use item::{ItemRecord, validate_item};
 pub use json::read_json;
 pub use patch::{PatchRecord, validate_patch};
+pub use rights::{
+    DeskQuery, check_complaint, check_free_text, check_probes, parse_period, parse_place,
+    validate_desk_request,
+};
 pub use row::{
     NamedRow, RowBoost, RowExperiment, RowKind, RowPin, RowSchedule, parse_row_name, validate_row,
 };

@@ -60,11 +60,15 @@ pub enum Mutant {
     ConvertLosesEvents,
     /// Expiry also takes events that are not due.
     ExpireEarly,
+    /// A node returns to a group under the Raft id of its last stay.
+    ReuseRaftId,
+    /// The lease on a domain's law lasts longer than its staff wait.
+    LongLease,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 30] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -93,6 +97,8 @@ impl Mutant {
         Self::RewriteLosesEntries,
         Self::ConvertLosesEvents,
         Self::ExpireEarly,
+        Self::ReuseRaftId,
+        Self::LongLease,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -127,6 +133,8 @@ impl Mutant {
             Self::RewriteLosesEntries => "rewrite-loses-entries",
             Self::ConvertLosesEvents => "convert-loses-events",
             Self::ExpireEarly => "expire-early",
+            Self::ReuseRaftId => "reuse-raft-id",
+            Self::LongLease => "long-lease",
         }
     }
 }

@@ -108,7 +108,8 @@ test("the public sees the draft, and no person", async (t) => {
 });
 
 test("a colleague sees the effect, approves and starts it", async () => {
-  await follow(ben, "Drafts");
+  await ben.reload();
+  await follow(ben, "Drafts that wait for approval: 1");
   await audit(ben, "drafts");
   await follow(ben, "EU-DE version 3");
   await see(ben, "#effect .figures", /^0 of [1-9]\d* decisions/);
@@ -122,7 +123,7 @@ test("a colleague sees the effect, approves and starts it", async () => {
     await ben.reload();
     await see(ben, "#effect .figures", "decisions");
   }
-  await see(ben, "#effect tbody", "explicit_only");
+  await see(ben, "#effect tbody", "Own choices");
   await see(ben, "cite", "<b>7</b>");
   await audit(ben, "draft");
   await sign(ben, "Sign the approval", "approved");
@@ -201,6 +202,104 @@ test("the cluster's page shows where the groups are, and follows a drain without
 test("the report opens before anything was counted", async () => {
   await follow(ada, "Report");
   await audit(ada, "report");
+});
+
+/** Presses a button or a link that hands out a file, and returns the file's text. */
+async function download(page, name) {
+  const [file] = await Promise.all([page.waitForEvent("download"), page.getByText(name, { exact: true }).click()]);
+  return readFileSync(await file.path(), "utf8");
+}
+
+async function auditFile(text, name) {
+  const page = await browser.newPage();
+  await page.setContent(text);
+  await audit(page, name);
+  const pdf = await page.pdf({ format: "A4" });
+  await page.close();
+  return pdf.toString("latin1").match(/\/Type \/Page\b/g).length;
+}
+
+test("a person sees their data, corrects them and contests a list, and an officer answers", async (t) => {
+  const key = execFileSync(process.env.BAILIWICK, ["key", "create", "app", "--scope", "items:write recommend events person"], { cwd: folder, encoding: "utf8" }).trim();
+  for (const item of ["dune", "emma", "odd"]) await callAsUser("PUT", "/v1/items", { item, title: `<i>${item}`, category: ["Novel"] }, key);
+  const { decision } = await callAsUser("POST", "/v1/recommendations", {});
+  const events = [["dune", "like"], ["emma", "view"], ["odd", "impression"]].map(([item, kind]) => ({ id: item, item, kind, log_id: decision.log_id }));
+  await callAsUser("POST", "/v1/events", { events });
+  const headers = { authorization: `Bearer ${key}`, "x-user": "lena", "x-user-home": "DE", "x-user-age-band": "18+" };
+  const { data_page } = await (await fetch(`${cluster.edge}/v1/tokens`, { method: "POST", headers })).json();
+  const page = await openPage(t, browser, data_page);
+  page.on("dialog", (dialog) => dialog.accept());
+  await see(page, "#where", "the European Union");
+  await see(page, "#shown", "Yes, you consented");
+  assert.equal(page.url(), `${cluster.edge}/me`);
+  await press(page, "Wrong: <i>emma");
+  await see(page, "#notice", "no longer counts");
+  assert.equal(await page.locator("#likes li").count(), 1);
+  await press(page, "Contest: <i>odd");
+  await page.getByLabel("What is wrong?").fill("=CMD() <b>Why this?");
+  await press(page, "Send");
+  await see(page, "#complaints", "You get an answer by");
+
+  await follow(ada, "Requests");
+  await see(ada, "blockquote", "=CMD() <b>Why this?");
+  await audit(ada, "requests");
+  await ada.getByLabel("Answer", { exact: true }).fill("It is popular.");
+  await press(ada, "Send and close");
+  await see(ada, "#cases", "No complaint waits");
+  await page.reload();
+  await see(page, "#complaints", "Answer: It is popular.");
+  await auditPage(page, "my-data", true);
+  assert.equal(JSON.parse(await download(page, "Download")).complaints[0].item, "odd");
+  await press(page, "Start afresh");
+  await see(page, "#likes", "Nothing");
+  await page.goto(`${data_page}x`);
+  await see(page, "#lead", "This link has ended");
+});
+
+test("an officer answers a request for access, erases, and gets the certificate", async () => {
+  for (const [id, words] of [["lena@example.org", "No such person"], [" lena ", "are stored in the European Union"]]) {
+    await ada.getByLabel("The person's id").fill(id);
+    await press(ada, "Find");
+    await see(ada, "#user", words);
+  }
+  await audit(ada, "person");
+  assert.equal(JSON.parse(await download(ada, "Download the export")).consent.consent, "granted");
+  await see(ada, "#cases tbody", "Access");
+  await press(ada, "Erase");
+  const certificate = await download(ada, "Download the certificate");
+  assert.match(certificate, /Interim certificate of erasure.*lena.*ada/s);
+  assert.equal(await auditFile(certificate, "certificate"), 1, "it prints on one page");
+});
+
+test("an officer bars profiling below 16 in France, without TOML", async () => {
+  await follow(ada, "Places");
+  await follow(ada, "France");
+  await see(ada, ".panel", "Events are kept at most");
+  await follow(ada, "New version");
+  await ada.getByLabel("For people below").fill("16");
+  await ada.getByLabel("The law behind it").fill('Order "16"');
+  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
+  await press(ada, "Add the rule");
+  await see(ada, "#check", "A tightening");
+  await sign(ada, "Sign the draft", "draft");
+  await sign(ada, "Submit for approval", "submitted");
+  await ben.goto(ada.url());
+  await sign(ben, "Sign the approval", "approved");
+  await sign(ben, "Activate", "active");
+  await ben.goto(`${origin}/console/try?home=EU-FR&location=EU-FR&age_band=15`);
+  await see(ben, "#variant", "contextual");
+});
+
+test("an officer hands a regulator last month's report, and this month's has the day's work", async () => {
+  await follow(ada, "Regulator");
+  await see(ada, "#report", "ben activated EU-FR version 3");
+  await audit(ada, "regulator");
+  const [{ requests }] = JSON.parse(await download(ada, "As JSON")).domains;
+  assert.deepEqual(requests.map(({ answered }) => answered), [1, 1, 1]);
+  await follow(ada, "Last month");
+  const report = await download(ada, "Download the report");
+  assert.match(report, /No list can be shown for this period/);
+  await auditFile(report, "regulator-file");
 });
 
 test("the shop leads to the console, people switch and leave, and a link works once", async () => {

@@ -94,8 +94,7 @@ class Login:
     def encode(data):
         return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
-    def init_options(self):
-        scopes = "recommend,events,person,items:write"
+    def init_options(self, scopes="recommend,events,person,items:write"):
         return ["--issuer", self.ISSUER, "--jwks", self.jwks, "--scopes", scopes]
 
     def mint(self, subject, scope="recommend events person", home="EU-DE", issuer=ISSUER):
@@ -111,8 +110,9 @@ class Login:
 class Load:
     """A user who writes and reads without a pause. Each answer must be a full one."""
 
-    def __init__(self, edge, token, name):
+    def __init__(self, edge, token, name, domain="eu", variant="profile_std", pause=0.05):
         self.edge, self.token, self.name = edge, token, name
+        self.domain, self.variant, self.pause = domain, variant, pause
         self.acknowledged, self.failures, self.count = set(), [], 0
         self.is_done = threading.Event()
         eventually(lambda: require(f"{edge}/v1/me/consent", "PUT", {"consent": "granted"}, token))
@@ -120,7 +120,7 @@ class Load:
         self.thread.start()
 
     def run(self):
-        while not self.is_done.wait(0.05):
+        while not self.is_done.wait(self.pause):
             self.count += 1
             try:
                 self.act(f"{self.name}-{self.count}")
@@ -132,12 +132,13 @@ class Load:
         status, text = call(f"{self.edge}/v1/events", "POST", body, self.token)
         assert status in (200, 202), f"events: {status} {text}"
         # An event that is only counted is a poorer answer. The export could never show it.
-        assert json.loads(text)["stored"] in ("linked@eu", "buffer@eu"), f"{event}: {text}"
+        places = (f"linked@{self.domain}", f"buffer@{self.domain}")
+        assert json.loads(text)["stored"] in places, f"{event}: {text}"
         self.acknowledged.add(event)
         require(f"{self.edge}/v1/me/interests", "PUT", {"categories": [event]}, self.token)
         slate = require(f"{self.edge}/v1/recommendations", "POST", {}, self.token)
         decision = slate["decision"]
-        assert decision["variant"] == "profile_std", (decision["reason_codes"], slate["served_by"])
+        assert decision["variant"] == self.variant, (decision["reason_codes"], slate["served_by"])
 
     def finish(self, failures_allowed=0):
         """Stops, and checks that no answer failed and that every acknowledged event is stored."""

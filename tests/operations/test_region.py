@@ -50,8 +50,9 @@ class Region(unittest.TestCase):
         def look():
             text = self.operate("status")
             wide = "5" if count >= 5 else "3"
-            voters = re.findall(r"(?:catalog-0|control|users-eu-.) .*; voters (.)", text)
-            assert f"is well: {count} of {count}" in text and voters == [wide, wide, "3", "3"], text
+            voters = re.findall(r"(?:catalog-0|control|users-eu-\d+) .*; voters (.)", text)
+            assert f"is well: {count} of {count}" in text, text
+            assert voters == [wide, wide] + ["3"] * 12, text
             return text
 
         return eventually(look)

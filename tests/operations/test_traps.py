@@ -240,6 +240,7 @@ class EndedCertificates(OperatedCluster):
             self.run_program(*issue.replace("eu-west-1", name).split(), **later)
             for file in ("cert.pem", "key.pem"):
                 shutil.copy(self.folder / name / file, self.folder / host / "etc/identity")
+        eventually(lambda: self.run_program("cluster", "compact", "--accept-clock", **later) or 1)
         self.wait_for_status("is well: 3 of 3", **later)
         self.run_program(*appoint.split(), **later)
         for host, name in reversed(nodes.items()):

@@ -9,7 +9,7 @@ use bailiwick_net::TrustBundle;
 use bailiwick_node::crypto::{DomainSecret, SecretKey};
 use bailiwick_proto::store::WrappedKey;
 use bailiwick_proto::v1;
-use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
 use bailiwick_tests::person::TestUser;
 use bailiwick_tests::wait::eventually;
 use base64::Engine as _;
@@ -77,6 +77,7 @@ async fn after_done_no_file_and_no_backup_has_the_key_despite_kills_and_a_member
         ("BAILIWICK_NODE_STORAGE__BACKUP", backup.to_str().unwrap()),
         ("BAILIWICK_NODE_STORAGE__BACKUP_DAYS", "0"),
         ("BAILIWICK_NODE_STORAGE__BACKUP_SECONDS", "2"),
+        PATIENT_ROUTERS,
     ];
     let cluster =
         Cluster::start_with_state(Path::new(BINARY), ClusterMode::ManyProcesses, &state, &settings);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bailiwick_client::dev::TokenArgs;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog;
-use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -105,9 +105,10 @@ fn write_germany(version: u32, rule: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn staff_change_the_law_by_command_line() {
     let folder = tempfile::tempdir().unwrap();
-    let (state, wait) = (folder.path().join(".bailiwick"), [("BAILIWICK_DEV_POLICY_WAIT", "2")]);
+    let state = folder.path().join(".bailiwick");
+    let settings = [("BAILIWICK_DEV_POLICY_WAIT", "2"), PATIENT_ROUTERS];
     let cluster =
-        Cluster::start_with_state(BINARY.as_ref(), ClusterMode::SingleProcess, &state, &wait);
+        Cluster::start_with_state(BINARY.as_ref(), ClusterMode::SingleProcess, &state, &settings);
     let desk = StaffDesk { cluster, folder };
     desk.assert_says("key list", 0, "cleo");
     catalog::load(&desk.cluster).await;
@@ -122,6 +123,8 @@ async fn staff_change_the_law_by_command_line() {
     refuse_without_right(&desk);
     refuse_bad_files(&desk);
     desk.assert_says("log", 0, "ben approved EU-DE version 3");
+    let replay = crate::audit::run_audit(&desk.cluster, &["replay"]);
+    assert_eq!(replay["ok"], true, "each decision follows from the law of its time: {replay}");
 }
 
 async fn tighten(desk: &StaffDesk) {

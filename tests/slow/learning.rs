@@ -23,14 +23,16 @@ fn taken(user: usize) -> Vec<String> {
     (0..8).flat_map(|n| [item_id(one, at(n)), item_id(other, at(n + 1))]).collect()
 }
 
-async fn takes(user: &TestUser<'_>, items: &[String]) {
+/// Returns the revision with which any replica knows the events.
+async fn takes(user: &TestUser<'_>, items: &[String]) -> Option<String> {
     let consent = user.set_consent(json!({"consent": "granted"})).await;
     // Any replica may take the events, and the receipt proves the consent to it.
     let user = user.clone().with_receipt(consent.receipt.as_ref());
     let like = |item: &String| json!({"id": format!("e-{item}"), "kind": "like", "item": item});
     let events: Value = items.iter().map(like).collect();
-    let raw = user.send_events(&user.home_domain(), &events).await.unwrap();
+    let raw = user.store_events(&events).await;
     assert_eq!(raw.status, 200);
+    bailiwick_client::parse_response::<v1::RecordEventsResponse>(&raw).unwrap().revision
 }
 
 /// Runs `bailiwick learn` against a domain's router, and returns its JSON.
@@ -49,14 +51,18 @@ fn learn(cluster: &Cluster, words: &[&str]) -> Value {
     serde_json::from_slice(&done.stdout).unwrap()
 }
 
-/// Sends a request that must fail, as an operator. Returns the status and the field at fault.
-async fn refused(cluster: &Cluster, path: &str, body: Value) -> (u16, Value) {
+fn connect_operator(cluster: &Cluster) -> bailiwick_client::ApiClient {
     let args = bailiwick_client::dev::TokenArgs {
         scope: "cluster:admin".into(),
         ..cluster.token_args("operator", "EU-DE")
     };
-    let client = cluster.anonymous_client("eu").with_token(&cluster.mint_token(&args)).unwrap();
-    let raw = client.send(Method::POST, path, body.to_string().into()).await.unwrap();
+    cluster.anonymous_client("eu").with_token(&cluster.mint_token(&args)).unwrap()
+}
+
+/// Sends a request that must fail, as an operator. Returns the status and the field at fault.
+async fn refused(cluster: &Cluster, path: &str, body: Value) -> (u16, Value) {
+    let raw =
+        connect_operator(cluster).send(Method::POST, path, body.to_string().into()).await.unwrap();
     let answer: Value = serde_json::from_slice(&raw.body).unwrap();
     (raw.status.as_u16(), answer["error"]["field"].clone())
 }
@@ -111,14 +117,24 @@ async fn each_node_serves_what_its_own_circle_has_learned() {
 
     // Two dramas must bring opera. Only the users' tastes connect the two.
     let fresh = TestUser::new(&cluster, "fresh", "EU-DE");
-    takes(&fresh, &[item_id("drama", 0), item_id("drama", 1)]).await;
-    let answer = fresh.recommend("eu", &recommend_request(10)).await;
+    let revision = takes(&fresh, &[item_id("drama", 0), item_id("drama", 1)]).await;
+    let answer =
+        fresh.recommend("eu", &v1::RecommendRequest { revision, ..recommend_request(10) }).await;
     assert!(decision_to_line(&answer).starts_with("profile_std"), "{}", decision_to_line(&answer));
     let shown = item_ids(&answer);
     let fitting = shown.iter().filter(|i| i.starts_with("drama") || i.starts_with("opera"));
     assert!(fitting.count() >= 6, "{shown:?}");
     assert!(shown.iter().any(|item| item.starts_with("opera")), "{shown:?}");
-    assert!(answer.main_parameters.iter().any(|p| p.name == "similarity to your history"));
+    // The random row key picks the hidden items. If the lists find those as well, the domain ranks without the model.
+    let learned: v1::LearningStatus = connect_operator(&cluster).get("/v1/learning").await.unwrap();
+    let weights = learned.weights.iter().find(|it| it.occasion == "profile").unwrap();
+    let names_model = answer.main_parameters.iter().any(|p| p.name == "similarity to your history");
+    assert_eq!(
+        names_model,
+        weights.parts["model"] > 0.0,
+        "{weights:?} {:?}",
+        answer.main_parameters
+    );
 
     // A user without the operator's scope must not be able to start learning.
     let refused =

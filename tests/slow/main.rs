@@ -9,6 +9,7 @@
     reason = "a test fails by panicking, and prints what it measured"
 )]
 
+mod audit;
 mod erasure;
 mod import;
 mod law;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bailiwick_client::dev::TokenArgs;
 use bailiwick_tests::catalog::{self, item_id};
-use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
 use bailiwick_tests::person::TestUser;
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -25,6 +25,7 @@ fn start_tls_router(cluster: &Cluster) -> (Child, String) {
     let mut router = Command::new(BINARY);
     router.args(["router", "--with-parent", "--config"]);
     router.arg(cluster.layout().router_dir("us").join("router.toml"));
+    router.env(PATIENT_ROUTERS.0, PATIENT_ROUTERS.1);
     router.env("BAILIWICK_ROUTER_LISTEN", address.to_string());
     router.env("BAILIWICK_ROUTER_ADMIN_LISTEN", "127.0.0.1:0");
     router.env("BAILIWICK_ROUTER_TLS__CERTIFICATE", dir.join("public.pem"));
@@ -37,10 +38,11 @@ fn start_tls_router(cluster: &Cluster) -> (Child, String) {
 async fn learn_bench_and_policy_reach_a_router_with_tls() {
     let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
     catalog::load(&cluster).await;
-    for number in 0..22 {
+    // The random row key holds items back for tests. Enough must remain above the floor, whichever it picks.
+    for number in 0..40 {
         let like = |at: usize| json!({"id": format!("{at}"), "kind": "like", "item": item_id("drama", (number + at) % 10)});
         let user = TestUser::new(&cluster, &format!("user-{number}"), "US-CA");
-        assert_eq!(user.send_events("us", &(0..4).map(like).collect()).await.unwrap().status, 200);
+        assert_eq!(user.store_events(&(0..6).map(like).collect()).await.status, 200);
     }
     let operator = TokenArgs {
         scope: "cluster:admin policy:read".into(),

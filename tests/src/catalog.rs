@@ -85,13 +85,22 @@ pub async fn load(cluster: &Cluster) {
     add_items(cluster, &items()).await;
 }
 
-/// Writes items and waits until every router shows some.
+/// Writes items and waits until every node has them, and every router shows some.
 ///
 /// # Panics
 /// If an item is refused, or if the items do not arrive.
 pub async fn add_items(cluster: &Cluster, items: &[v1::Item]) {
     let answer = cluster.operator_client("eu").put_items(items).await.unwrap();
     assert_eq!(answer.errors, [], "every item of the test catalog is valid");
+    let written = answer.revision.as_ref().and_then(|it| it.split(':').nth(1)?.parse::<u64>().ok());
+    for node in cluster.node_names() {
+        eventually("the node has the items", Duration::from_secs(60), || async {
+            let metrics = cluster.fetch_metrics(&node).await.ok_or("no metrics")?;
+            let applied = metrics.group_value("raft_applied_log_index", "catalog-0");
+            if applied >= written { Ok(()) } else { Err(format!("{node} is at {applied:?}")) }
+        })
+        .await;
+    }
     for domain in ["eu", "us", "in"] {
         let client = cluster.anonymous_client(domain);
         let request = v1::RecommendRequest {

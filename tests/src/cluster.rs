@@ -15,6 +15,9 @@ use bailiwick_demo::dev::Netns;
 use bailiwick_proto::v1;
 use parking_lot::Mutex;
 
+/// A setting for tests that measure no time. A busy machine can stall for longer than the second of a request.
+pub const PATIENT_ROUTERS: (&str, &str) = ("BAILIWICK_ROUTER_LIMITS__REQUEST_TIMEOUT_MS", "10000");
+
 /// The time limit for a start. A busy machine is slow, and only a broken cluster takes longer.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -55,15 +58,21 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a cluster without data and waits until all of it is ready.
+    /// Starts a cluster without data, with [`PATIENT_ROUTERS`], and waits until all of it is ready.
     ///
     /// # Panics
     /// If the cluster does not become ready.
     #[must_use]
     pub fn start(binary: &str, mode: ClusterMode) -> Self {
+        Self::start_with_settings(binary, mode, &[PATIENT_ROUTERS])
+    }
+
+    /// As [`Cluster::start`], with other environment variables.
+    #[must_use]
+    pub fn start_with_settings(binary: &str, mode: ClusterMode, settings: &[(&str, &str)]) -> Self {
         let dir = create_scratch_dir();
         let state = dir.join("state");
-        Self::spawn_cluster(Path::new(binary), mode, dir, state, &[], Vec::new())
+        Self::spawn_cluster(Path::new(binary), mode, dir, state, settings, Vec::new())
     }
 
     /// As [`Cluster::start`], with a `state` folder that outlives the cluster. `settings` are environment variables.

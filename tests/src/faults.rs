@@ -295,9 +295,16 @@ impl Cluster {
     }
 
     /// Waits until a node says that it is ready. Returns how long that took.
+    ///
+    /// # Panics
+    /// If the node's process ends. The message has the end of its log.
     pub async fn wait_until_ready(&self, node: &str) -> Duration {
         let what = format!("{node} is ready");
-        eventually(&what, NODE_START_TIMEOUT, || self.check_ready(node)).await.1
+        let look = || async {
+            assert!(self.is_node_running(node), "{node} ended:\n{}", self.last_log_lines(node));
+            self.check_ready(node).await
+        };
+        eventually(&what, NODE_START_TIMEOUT, look).await.1
     }
 
     /// Checks whether a node says that it is ready.

@@ -191,6 +191,19 @@ impl<'a> TestUser<'a> {
         sent.map_err(|error| error.to_string())
     }
 
+    /// Sends events at home until their group has them. A busy node buffers them instead.
+    pub async fn store_events(&self, events: &Value) -> RawResponse {
+        let look = || async {
+            let raw = self.send_events(&self.home_domain(), events).await?;
+            if matches!(raw.status.as_u16(), 202 | 503 | 504) {
+                Err(raw.status.to_string())
+            } else {
+                Ok(raw)
+            }
+        };
+        eventually("the events are stored", Duration::from_secs(60), look).await.0
+    }
+
     /// Sends one event, which home must accept.
     ///
     /// # Panics

@@ -1,10 +1,12 @@
 //! A shop's backend with one server key: it names users, mints their tokens, and asks for many lists at once.
 
 use std::process::Command;
+use std::time::Duration;
 
 use bailiwick_client::ApiClient;
 use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
+use bailiwick_tests::wait::eventually;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -117,9 +119,21 @@ async fn a_key_names_the_same_user_as_a_token_until_it_is_revoked() {
     }
 }
 
+/// Creates a key of `eu`, and waits until `us` has heard of it.
+async fn create_known_key(name: &str) -> String {
+    let key = run_key(&["create", name]).await.unwrap();
+    let abroad = connect("us", &key).await;
+    let look = || async {
+        let (status, answer) = call(&abroad, RECOMMEND, json!({})).await;
+        if status == 401 { Err(answer.to_string()) } else { Ok(()) }
+    };
+    eventually("the key is known abroad", Duration::from_secs(60), look).await;
+    key
+}
+
 #[tokio::test]
 async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
-    let key = run_key(&["create", "careful"]).await.unwrap();
+    let key = create_known_key("careful").await;
     let (backend, eu) = (connect("eu", &key).await, cluster().await.router_url("eu"));
     let login = TestUser::new(cluster().await, "karl", "EU-DE").client_at("eu");
     for (client, status, words) in [
@@ -148,11 +162,7 @@ async fn a_key_is_refused_in_browsers_abroad_and_for_foreign_users() {
 async fn a_key_does_not_reach_a_foreign_user_by_naming_another_home() {
     let american = TestUser::new(cluster().await, "hank", "US-TX");
     settle(&american, json!({"consent": "granted"})).await;
-    let hank = name_adult(
-        &connect("eu", &run_key(&["create", "nosy"]).await.unwrap()).await,
-        "hank",
-        "DE",
-    );
+    let hank = name_adult(&connect("eu", &create_known_key("nosy").await).await, "hank", "DE");
     let token = expect(&hank, "POST /v1/tokens", json!({})).await;
     let abroad = connect("us", token["token"].as_str().unwrap()).await;
     expect_refusal(&abroad, "GET /v1/me/export/local", Value::Null, 401, "may not speak").await;

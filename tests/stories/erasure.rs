@@ -57,7 +57,7 @@ pub async fn send(user: &TestUser<'_>, events: Value) -> v1::RecordEventsRespons
 }
 
 /// Sends events in Germany until they are stored there.
-async fn stored_abroad(user: &TestUser<'_>, events: &Value) -> v1::RecordEventsResponse {
+pub async fn stored_abroad(user: &TestUser<'_>, events: &Value) -> v1::RecordEventsResponse {
     let look = || async {
         let raw = user.send_events("eu", events).await?;
         let answer: v1::RecordEventsResponse =

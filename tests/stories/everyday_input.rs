@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bailiwick_client::ApiClient;
 use bailiwick_client::dev::TokenArgs;
+use bailiwick_tests::catalog;
 use bailiwick_tests::wait::eventually;
 use flate2::write::GzEncoder;
 use http::header::CONTENT_ENCODING;
@@ -67,9 +68,10 @@ async fn only_items_that_may_be_shown_come_however_that_was_written() {
 #[tokio::test]
 async fn instructions_hold_with_any_consent_until_they_are_taken_back() {
     let items = ["i1", "i2", "i3"].map(|item| json!({"item": item, "category": ["i"]}));
+    catalog::add_items(cluster().await, &items.map(|item| serde_json::from_value(item).unwrap()))
+        .await;
     for consent in ["none", "refused", "granted"] {
         let max = log_in(consent, "EU-DE", "eu").await;
-        call(&max, "PUT /v1/items", &items).await;
         call(&max, "PUT /v1/me/consent", &[json!({"consent": consent})]).await;
         let tell = async |kind: &str, item: &str| {
             let events = json!({"events": [{"id": kind, "item": item, "kind": kind}]});

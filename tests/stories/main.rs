@@ -13,6 +13,7 @@
 
 mod backend;
 mod bad_input;
+mod desk;
 mod erasure;
 mod everyday_input;
 mod last_word;

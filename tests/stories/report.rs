@@ -95,10 +95,19 @@ async fn a_user_keeps_an_arm_guests_draw_anew_and_the_better_arm_is_found() {
         json!({"kind": "new", "pins": pinned("noir-1"), "experiment": {"pins": pinned("opera-1")}});
     let backend = open_shop("trial", row.clone()).await;
     let user = name_adult(&backend, "trial-user", "DE");
-    expect(&user, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+    let consent = expect(&user, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+    // A node that can't read the consent draws the arm by chance.
+    let ask_with_consent = || async {
+        let request = json!({"row": "trial", "limit": 2, "revision": consent["revision"]});
+        let list = expect(&user, "POST /v1/recommendations", request).await;
+        let codes = list["decision"]["reason_codes"].to_string();
+        if codes.contains("HOME_UNREACHABLE") { Err(codes) } else { Ok(list["arm"].to_string()) }
+    };
     let mut arms = BTreeSet::new();
     for _ in 0..12 {
-        arms.insert(ask(&user, "trial").await["arm"].to_string());
+        arms.insert(
+            eventually("home is in reach", Duration::from_secs(60), ask_with_consent).await.0,
+        );
     }
     assert_eq!(arms.len(), 1);
 

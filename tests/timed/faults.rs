@@ -34,7 +34,7 @@ async fn whole_cluster() -> (MutexGuard<'static, ()>, &'static Cluster) {
     static SHARED: OnceCell<Cluster> = OnceCell::const_new();
     let turn = ONE_AT_A_TIME.lock().await;
     let start = || async {
-        let cluster = Cluster::start(BINARY, ClusterMode::ManyProcesses);
+        let cluster = Cluster::start_with_settings(BINARY, ClusterMode::ManyProcesses, &[]);
         catalog::load(&cluster).await;
         cluster
     };

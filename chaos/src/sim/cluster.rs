@@ -48,6 +48,16 @@ pub const NODES: [(&str, &str, &str); 7] = [
     ("in-south-1", "in", "in-south"),
 ];
 
+/// The nodes that `eu` also has where its groups move.
+const MORE_NODES: [(&str, &str, &str); 2] =
+    [("eu-north-4", "eu", "eu-north"), ("eu-south-5", "eu", "eu-south")];
+
+fn list_nodes(
+    scenario: Scenario,
+) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    NODES.into_iter().chain(MORE_NODES.into_iter().filter(move |_| scenario == Scenario::Moves))
+}
+
 /// The routers: name, domain, location.
 pub const ROUTERS: [(&str, &str, &str); 3] =
     [("eu-edge-1", "eu", "EU-DE"), ("us-edge-1", "us", "US-CA"), ("in-edge-1", "in", "IN")];
@@ -81,7 +91,6 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 /// Short, so that faults hit expiry, conversion and rewrite.
 const REWRITE_PERIOD: Duration = Duration::from_secs(3);
 const STATE_CACHE_BYTES: u64 = 1 << 20;
-const USERS_GROUPS: u16 = 1;
 
 /// A simulated cluster.
 pub struct SimCluster {
@@ -117,6 +126,7 @@ fn write_signing_key(file: &Path) -> Result<(), SimError> {
 
 /// The keys, packs and settings that exist before a node starts.
 struct SimEnvironment {
+    scenario: Scenario,
     root: PathBuf,
     bundle: Arc<TrustBundle>,
     tokens: TokenSettings,
@@ -146,7 +156,7 @@ impl SimEnvironment {
         let jwks = root.join("jwks.json");
         minter.write_jwks(&jwks).map_err(SimError::from_error)?;
         let tokens = TokenSettings::from_key_file(jwks, issuer, [(APP.to_owned(), SERVICE)].into());
-        Ok(Self { root: root.to_owned(), bundle: Arc::new(bundle), tokens, minter })
+        Ok(Self { scenario, root: root.to_owned(), bundle: Arc::new(bundle), tokens, minter })
     }
 
     fn build_node_setup(&self, at: u8, node: (&str, &str, &str)) -> Result<SimNodeSetup, SimError> {
@@ -158,7 +168,8 @@ impl SimEnvironment {
             role: ProcessRole::Node,
             name: parse_node_name(named)?,
         };
-        let seeds = (0..).zip(NODES).filter(|(_, (other, _, _))| *other != named);
+        let seeds =
+            (0..).zip(list_nodes(self.scenario)).filter(|(_, (other, _, _))| *other != named);
         let seeds: Result<Vec<SeedPeer>, SimError> = seeds
             .map(|(at, (other, _, _))| {
                 Ok(SeedPeer {
@@ -180,7 +191,7 @@ impl SimEnvironment {
             advertise_peers: None,
             advertise_edge: None,
             seeds: seeds?,
-            users_groups: USERS_GROUPS,
+            users_groups: if self.scenario == Scenario::Moves { 3 } else { 1 },
             edge_url: Some(format!("http://{domain}.edge.sim")),
             tokens: self.tokens.clone(),
             anonymous_service: SERVICE,
@@ -255,10 +266,9 @@ impl SimCluster {
     /// [`SimError`] if a file can't be written.
     pub fn new(seed: u64, scenario: Scenario, root: &Path) -> Result<Self, SimError> {
         let environment = SimEnvironment::create(root, seed, scenario)?;
-        let places = NODES
-            .iter()
-            .chain(&ROUTERS)
-            .map(|(n, d, _)| Ok((parse_node_name(n)?, (*d).to_owned())));
+        let places = list_nodes(scenario)
+            .chain(ROUTERS)
+            .map(|(n, d, _)| Ok((parse_node_name(n)?, d.to_owned())));
         let places: Result<BTreeMap<_, _>, SimError> = places.collect();
         let leak_detector = Arc::new(LeakDetector::new(places?));
         let net = SimNetwork::new(seed, LinkFaults::default());
@@ -269,7 +279,7 @@ impl SimCluster {
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
         let (trace, began) = (SimTrace::new(root), Instant::now());
         let mut nodes = BTreeMap::new();
-        for (at, node) in (0..).zip(NODES) {
+        for (at, node) in (0..).zip(list_nodes(scenario)) {
             let mut setup = environment.build_node_setup(at, node)?;
             setup.begins_with_first_release = scenario == Scenario::Upgrade && at % 2 == 0;
             let of = seed.wrapping_mul(0x9e37_79b9).wrapping_add(u64::from(at) << 32);

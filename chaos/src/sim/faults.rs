@@ -3,6 +3,7 @@
 mod damage;
 mod false_snapshot;
 mod forgeries;
+mod long_cut;
 mod missed_members;
 mod network;
 mod operations;
@@ -39,6 +40,7 @@ const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The id of a member that no group has.
 const FOREIGN_MEMBER_ID: u64 = 4_242;
 
+pub(super) use network::cut_off_domain;
 pub use network::normal_link_faults;
 
 /// Draws faults and injects them.
@@ -158,11 +160,13 @@ impl FaultInjector {
                 self.skew_clock(cluster).await;
                 Ok(())
             }
+            FaultKind::LongCut => self.cut_for_long(cluster).await,
             FaultKind::BitRot => self.bit_rot(cluster).await,
             FaultKind::MemberAbroad => self.member_abroad(cluster).await,
             FaultKind::Upgrade => self.upgrade_node(cluster).await,
             FaultKind::RogueNode => self.go_rogue(cluster).await,
             FaultKind::MissedMembers => self.miss_members(cluster).await,
+            FaultKind::MoveGroups => self.move_groups(cluster).await,
             FaultKind::Drain => self.drain_node(cluster).await,
             FaultKind::BurnNode => self.burn_node(cluster).await,
             FaultKind::BurnQuorum => self.burn_quorum(cluster).await,
@@ -277,7 +281,7 @@ impl FaultInjector {
         let leading = cluster.nodes.values().filter_map(|node| {
             let groups = node.core()?.groups();
             let group = groups.iter().find(|g| g.is_leader() && g.id().pinned_to().is_some())?;
-            Some((node.name().clone(), Arc::clone(group)))
+            Some((node.name().clone(), group))
         });
         leading.collect::<Vec<_>>().choose(&mut self.dice).cloned()
     }

@@ -2,19 +2,23 @@
 //! the digest of its rows.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::placement::check_placement;
-use bailiwick_node::cluster::RaftGroup;
-use bailiwick_raft::types::Membership;
+use bailiwick_node::cluster::{RaftGroup, RaftGroups};
+use bailiwick_raft::types::{Membership, RaftId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 
+use super::checks::NEW_ID_EACH_STAY;
 use super::node::SimNode;
 use super::trace::{SimTrace, short_hex};
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A broken promise: its name, and a description.
 pub type PromiseViolation = (&'static str, String);
@@ -46,14 +50,39 @@ impl GroupObserver {
     /// Observes a node that has just started, until its tasks end.
     pub fn watch_node(&self, node: &SimNode, tasks: &TaskSupervisor) {
         let Some(core) = node.core() else { return };
-        for group in core.groups().iter() {
-            let name = node.name().to_string();
-            let leading = self.clone().watch_leadership(name.clone(), Arc::clone(group));
-            tasks.spawn_cancellable("observe leaders", leading);
-            tasks.spawn_cancellable(
-                "observe rows",
-                self.clone().watch_applied(name, Arc::clone(group)),
-            );
+        let watching = self.clone().watch_groups(
+            node.name().to_string(),
+            core.groups().clone(),
+            tasks.clone(),
+        );
+        tasks.spawn_cancellable("observe groups", watching);
+    }
+
+    /// Observes each replica that the node has or gets.
+    async fn watch_groups(self, node: String, groups: RaftGroups, tasks: TaskSupervisor) {
+        let mut watched = BTreeMap::<GroupId, (Weak<RaftGroup>, RaftId)>::new();
+        loop {
+            for group in groups.iter() {
+                let (id, raft_id) = (group.id(), *group.raft().node_id());
+                match watched.insert(id.clone(), (Arc::downgrade(&group), raft_id)) {
+                    Some((before, _)) if before.as_ptr() == Arc::as_ptr(&group) => continue,
+                    Some((_, before)) if before == raft_id => {
+                        self.record_violation(
+                            NEW_ID_EACH_STAY,
+                            format!("{node} is {raft_id} in {id} again"),
+                        );
+                    }
+                    Some(_) => self.trace.add_line(format_args!("{id} returns to {node}")),
+                    None => {}
+                }
+                let leading = self.clone().watch_leadership(node.clone(), Arc::clone(&group));
+                tasks.spawn_cancellable("observe leaders", leading);
+                tasks.spawn_cancellable(
+                    "observe rows",
+                    self.clone().watch_applied(node.clone(), group),
+                );
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
         }
     }
 

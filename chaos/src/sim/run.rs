@@ -152,7 +152,7 @@ async fn play_scenario(
     cluster.trace.add_line("SETTLED");
     let (acting, is_stopped) = (workload.clone(), AtomicBool::new(false));
     let staff = match faults.scenario() {
-        Scenario::Law => Some(SimStaff::new(cluster).await?),
+        Scenario::Law | Scenario::Alone => Some(SimStaff::new(cluster).await?),
         _ => None,
     };
     let governing = OptionFuture::from(staff.as_ref().map(|staff| staff.run(&is_stopped)));

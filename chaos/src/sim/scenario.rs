@@ -28,6 +28,8 @@ pub enum FaultKind {
     SomeWays,
     /// A domain is cut off from the others.
     DomainCut,
+    /// A domain is cut off for longer than a lease, and may lose its power meanwhile.
+    LongCut,
     /// Links delay and lose data, and connections break.
     Storm,
     /// Leaders are cut off while links are slow, so that several candidates stand for election at once.
@@ -56,6 +58,8 @@ pub enum FaultKind {
     MissedMembers,
     /// An operator drains a leader for a while.
     Drain,
+    /// An operator drains one or two of five nodes, so groups move. Meanwhile a node loses its power.
+    MoveGroups,
     /// A node burns, is removed, and another takes its place.
     BurnNode,
     /// Two of three nodes burn, and an operator recovers their groups.
@@ -91,13 +95,17 @@ pub enum Scenario {
     Law,
     /// Operators drain, replace and recover nodes, and add key epochs.
     Operations,
+    /// Users groups leave nodes and return, in a domain of five.
+    Moves,
+    /// A domain is alone, while staff change the law.
+    Alone,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::Calm,
         Self::Power,
         Self::Partitions,
@@ -110,6 +118,8 @@ impl Scenario {
         Self::Law,
         Self::Everything,
         Self::Operations,
+        Self::Moves,
+        Self::Alone,
     ];
 
     /// Returns the scenario's name.
@@ -127,6 +137,8 @@ impl Scenario {
             Self::Authority => "authority",
             Self::Law => "law",
             Self::Operations => "operations",
+            Self::Moves => "moves",
+            Self::Alone => "alone",
             Self::Everything => "everything",
         }
     }
@@ -169,6 +181,16 @@ impl Scenario {
             Self::Operations => {
                 &[K::Drain, K::BurnNode, K::BurnQuorum, K::NewEpoch, K::Revoke, K::PowerCut]
             }
+            Self::Moves => &[
+                K::MoveGroups,
+                K::MoveGroups,
+                K::MoveGroups,
+                K::Wipe,
+                K::Isolate,
+                K::LeaderAlone,
+                K::PowerCutOfAll,
+            ],
+            Self::Alone => &[K::LongCut],
             Self::Everything => &[
                 K::PowerCut,
                 K::PowerCutAtCall,
@@ -200,6 +222,7 @@ impl Scenario {
         match self {
             Self::Upgrade => dice.random_range(5..9),
             Self::Authority | Self::Operations => 2,
+            Self::Alone => 1,
             _ => dice.random_range(2..5),
         }
     }

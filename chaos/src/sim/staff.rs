@@ -24,6 +24,8 @@ use super::cluster::SimCluster;
 use super::node::BEGIN_MS;
 use super::wire::SimLinks;
 
+use super::faults::cut_off_domain;
+
 const PLACE: &str = "EU-PT";
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A step that is not taken after this many attempts has failed.
@@ -90,7 +92,7 @@ impl SimStaff {
             round += 1;
         }
         self.wait_until_loosened().await?;
-        checked += join(self.cut_off_domain(), self.tighten_and_loosen(round)).await.1?;
+        checked += join(self.cut_for_a_while(), self.tighten_and_loosen(round)).await.1?;
         self.wait_until_loosened().await?;
         Ok(checked)
     }
@@ -107,15 +109,8 @@ impl SimStaff {
         Ok(checked)
     }
 
-    async fn cut_off_domain(&self) {
-        let (inside, outside): (Vec<_>, Vec<_>) =
-            self.processes.iter().partition(|(_, domain)| domain == CUT_DOMAIN);
-        for (one, _) in inside {
-            for (other, _) in &outside {
-                self.links.cut(one, other);
-                self.links.cut(other, one);
-            }
-        }
+    async fn cut_for_a_while(&self) {
+        cut_off_domain(&self.links, &self.processes, CUT_DOMAIN);
         sleep(CUT_DURATION).await;
         self.links.heal();
     }

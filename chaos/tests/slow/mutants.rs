@@ -52,4 +52,6 @@ mutants! {
     a_rewrite_that_loses_entries: "rewrite-loses-entries",
     a_conversion_that_loses_an_event: "convert-loses-events",
     an_expiry_that_takes_fresh_events: "expire-early",
+    a_raft_id_that_returns_with_its_group: "reuse-raft-id",
+    a_lease_that_outlives_a_suspension: "long-lease",
 }

@@ -126,6 +126,9 @@ pub(super) struct InitArgs {
     /// The public URL of the domain's routers. Other domains send its travelers there.
     #[arg(long)]
     pub(super) edge: Option<String>,
+    /// The number of groups that share the users. Each stands on three nodes. Take 24 or 48 for more than 12 nodes.
+    #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(super) groups: u16,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -15,7 +15,9 @@ impl InitArgs {
         let provider = provider.map(|issuer| format!("issuer = {issuer}\nscopes = {scopes}\n"));
         format!(
             "# Each invitation carries these settings. A node takes all of them, a router the table [tokens].\n\
-             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n{}\n[tokens]\n{}",
+             # `bailiwick config node` lists the others. Machines that have joined keep theirs.\n\
+             users_groups = {}\n{}\n[tokens]\n{}",
+            self.groups,
             edge.unwrap_or_default(),
             provider.unwrap_or_default(),
         )

@@ -32,6 +32,7 @@ impl OperatorSession {
         survey: &ClusterSurvey,
         name: &NodeName,
     ) -> Result<(), OperationError> {
+        survey.require_holders()?;
         for group in &survey.status.groups {
             let Some(leaving) = self.find_member(group, name) else { continue };
             let voters = || group.members.iter().filter(|member| member.role == "voter");

@@ -61,6 +61,7 @@ impl OperatorSession {
         accepts_loss: bool,
     ) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
+        survey.require_holders()?;
         let (lost, mut plans) = (self.parse_lost(&survey, names)?, Vec::new());
         for group in &survey.status.groups {
             let id: Option<GroupId> = group.group.parse().ok();

@@ -44,7 +44,7 @@ fn list_routers(domain: &v1::DomainStatus) -> BTreeMap<&str, u64> {
 }
 
 fn find_backup_age(domain: &v1::DomainStatus) -> Option<i64> {
-    domain.nodes.iter().filter_map(|node| node.backup_age_seconds).min()
+    domain.nodes.iter().filter_map(|node| node.backup_age_seconds).max()
 }
 
 fn describe_group(group: &v1::GroupStatus) -> String {
@@ -57,11 +57,28 @@ fn describe_group(group: &v1::GroupStatus) -> String {
         .as_ref()
         .map_or_else(|| "no leader".to_owned(), |leader| format!("led by {leader}"));
     format!(
-        "  {:<18} {leader}; {changing}voters {}, learners {}, lag {lag}",
+        "  {:<18} {leader}; {changing}voters {}, learners {}, lag {lag}{}",
         group.group,
         count("voter"),
-        count("learner")
+        count("learner"),
+        describe_holders(group)
     )
+}
+
+/// Names the nodes of a users group, and tells how far a learner has come.
+fn describe_holders(group: &v1::GroupStatus) -> String {
+    let newest = group.members.iter().filter_map(|member| member.applied).max().unwrap_or_default();
+    let describe = |member: &v1::MemberStatus| match (member.role.as_str(), member.applied) {
+        ("voter", _) => member.node.clone(),
+        (_, None) => format!("{} (waits for the snapshot)", member.node),
+        (_, Some(applied)) => format!("{} (learner, at entry {applied} of {newest})", member.node),
+    };
+    let holders = Vec::from_iter(group.members.iter().map(describe)).join(", ");
+    if group.group.starts_with("users-") && !holders.is_empty() {
+        format!("; on {holders}")
+    } else {
+        String::new()
+    }
 }
 
 /// Returns the faults, each with its mend.
@@ -98,7 +115,9 @@ fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
             nodes.any(|node| node.node == member.node && !node.reachable)
         };
         let silent_count = voters.iter().filter(|member| is_silent(member)).count();
-        if silent_count > 0 && (silent_count * 2 >= voters.len() || group.changing) {
+        if group.members.is_empty() {
+            faults.push(super::survey::describe_missing_holders(group));
+        } else if silent_count > 0 && (silent_count * 2 >= voters.len() || group.changing) {
             faults.push(format!("{} has no quorum: start its voters; if they are lost, see `bailiwick cluster recover`", group.group));
         }
     }

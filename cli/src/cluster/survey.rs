@@ -8,6 +8,8 @@ use bailiwick_proto::v1;
 use futures::{Stream, StreamExt as _};
 use tokio::time::{Instant, timeout_at};
 
+use crate::setup::OperationError;
+
 /// The wait for a fuller answer, once a ready node has given one with gaps.
 const SECOND_OPINION_WAIT: Duration = Duration::from_secs(1);
 
@@ -19,7 +21,23 @@ pub(super) struct ClusterSurvey {
     pub(super) report: ClusterReport,
 }
 
+pub(super) fn describe_missing_holders(group: &v1::GroupStatus) -> String {
+    format!(
+        "no node that answers holds {}: start its nodes; if all are lost, restore the domain",
+        group.group
+    )
+}
+
 impl ClusterSurvey {
+    /// Refuses while no node of some users group answers. Any silent node may then have its last copy.
+    pub(super) fn require_holders(&self) -> Result<(), OperationError> {
+        let mut groups = self.status.groups.iter();
+        match groups.find(|group| group.group.starts_with("users-") && group.members.is_empty()) {
+            Some(group) => Err(OperationError::refused(describe_missing_holders(group))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns what the nodes of a domain say of themselves.
     pub(super) fn statuses_in(&self, domain: &str) -> impl Iterator<Item = &v1::NodeStatus> {
         self.status

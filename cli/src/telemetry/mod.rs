@@ -4,6 +4,7 @@ mod traces;
 
 use std::io::{IsTerminal as _, stderr};
 
+use bailiwick_base::marker_watch::WatchedLog;
 use bailiwick_net::trace::TRACE_TARGET;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing::Level;
@@ -42,7 +43,7 @@ impl Telemetry {
             Ok(provider) => (provider, None),
             Err(error) => (None, Some(error)),
         };
-        let mut layers = vec![create_log_layer(filter, format, stderr)];
+        let mut layers = vec![create_log_layer(filter, format, || WatchedLog(stderr()))];
         layers.extend(provider.as_ref().map(traces::create_layer));
         Registry::default().with(layers).init();
         if let Some(error) = failure {

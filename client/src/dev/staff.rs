@@ -8,7 +8,8 @@ use super::router::DevRouter;
 use super::tokens::DevTokenMinter;
 use crate::error::ClientError;
 
-pub(crate) const STAFF_SCOPES: &str = "policy:read policy:write policy:approve cluster:admin";
+pub(crate) const STAFF_SCOPES: &str =
+    "policy:read policy:write policy:approve cluster:admin privacy:requests audit:read";
 
 /// One made-up person. Each has all roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

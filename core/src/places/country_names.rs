@@ -252,6 +252,42 @@ pub fn find_country_code(name: &str) -> Option<&'static str> {
     COUNTRY_CODES.get(found).map(|(_, code)| *code)
 }
 
+/// The usual names of the countries that have several.
+const USUAL_NAMES: &str = "argentina,austria,bahamas,belgium,brazil,czechia,eswatini,france,germany,italy,mexico,\
+    myanmar,netherlands,north macedonia,south korea,spain,switzerland,trinidad and tobago,turkey,\
+    united arab emirates,united kingdom,united states,uruguay,vietnam";
+
+/// Returns the English name of a country, by its two letters. `EU` and `UK` count too.
+#[must_use]
+pub fn name_country(code: &str) -> Option<String> {
+    let code = match code.to_ascii_uppercase() {
+        code if code == "EU" => return Some("European Union".to_owned()),
+        code if code == "UK" => "GB".to_owned(),
+        code => code,
+    };
+    let names = COUNTRY_CODES.iter().filter(|(_, own)| *own == code).map(|(name, _)| *name);
+    let name = names.max_by_key(|name| USUAL_NAMES.split(',').any(|usual| usual == *name))?;
+    let capitalize = |word: &str| match (word, word.split_at_checked(1)) {
+        ("and" | "of", _) | (_, None) => word.to_owned(),
+        (_, Some((first, rest))) => first.to_uppercase() + rest,
+    };
+    Some(Vec::from_iter(name.split(' ').map(capitalize)).join(" "))
+}
+
+/// Returns the country that a domain is named after, as a sentence has it: `Canada`, `the United States`. Any other
+/// domain is `domain apac`.
+#[must_use]
+pub fn name_domain(domain: &str) -> String {
+    let has_article = |name: &str| {
+        ["United", "European", "Netherlands"].iter().any(|word| name.starts_with(word))
+    };
+    match name_country(domain) {
+        Some(name) if has_article(&name) => format!("the {name}"),
+        Some(name) => name,
+        None => format!("domain {domain}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -261,5 +297,16 @@ mod tests {
         assert!(COUNTRY_CODES.iter().all(|(name, code)| find_country_code(name) == Some(*code)));
         assert_eq!(find_country_code("Espa\u{f1}a"), Some("ES"));
         assert_eq!(find_country_code("atlantis"), None);
+    }
+
+    #[test]
+    fn each_country_has_one_usual_name() {
+        for (_, code) in COUNTRY_CODES {
+            let names = Vec::from_iter(COUNTRY_CODES.iter().filter(|(_, own)| *own == code));
+            let is_usual = |name| USUAL_NAMES.split(',').any(|usual| usual == name);
+            assert!(names.len() == 1 || names.iter().any(|(name, _)| is_usual(*name)), "{names:?}");
+        }
+        let named = ["ca", "uk", "kr", "apac"].map(name_domain);
+        assert_eq!(named, ["Canada", "the United Kingdom", "South Korea", "domain apac"]);
     }
 }

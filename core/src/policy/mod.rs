@@ -61,4 +61,7 @@ pub use terms::{
     ADULT_AGE, AgeAssurance, AgeBand, Consent, LegalStatus, ListPurpose, LocalHour,
     PersonalizationToggle, ProcessingBasis, ProfileRead, SensitiveConsent, Service, ServiceSet,
 };
-pub use wording::{DecisionStep, LawSentence, VariantWords, describe_variant, explain_decision};
+pub use wording::{
+    DecisionStep, LawSentence, StepTopic, VariantWords, describe_reason, describe_variant,
+    explain_decision,
+};

@@ -78,7 +78,7 @@ impl SlateConstraints {
 }
 
 /// Returns whether an item comes from a place, or from a part of it.
-pub(super) fn is_row_from(catalog: &dyn ItemLookup, row: RowId, place: &str) -> bool {
+pub(crate) fn is_row_from(catalog: &dyn ItemLookup, row: RowId, place: &str) -> bool {
     catalog.metadata(row).is_some_and(|item| is_item_from(item, place))
 }
 

@@ -28,6 +28,7 @@ pub use blend::{Blend, BlendPart, Blends, Occasion};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, SourceScore};
+pub(crate) use constraints::is_row_from;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
 pub use exploration::{ExplorationOptions, ExploredRow};
 pub use filter::{

@@ -1,9 +1,14 @@
-//! The arithmetic of the report: counts of lists and reactions, the floor under each cell, and the lift of an arm.
+//! The arithmetic of reports: counts of lists and reactions, the floor under each cell, the lift of an arm, and public
+//! value.
 
+mod census;
 mod floor;
 mod lift;
+mod public_value;
 mod tally;
 
+pub use census::{CensusCell, CensusPeriod, ItemSketch, day_to_month, release_cells};
 pub use floor::{OTHER, fold_small_cells};
 pub use lift::{LiftInterval, estimate_lift};
+pub use public_value::{ListMeasure, MeanEstimate, WidestGap, find_widest_gap, measure_list};
 pub use tally::{BUCKETS, PeopleSketch, Tally, TallyCounts, TallyKind};

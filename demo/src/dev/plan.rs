@@ -14,12 +14,12 @@ use bailiwick_node::crypto::{SecretKey, keys};
 
 use super::args::RunArgs;
 use super::error::DevError;
-use super::ports::PortAllocator;
+use super::ports::{PortAllocator, PortBlock};
 use super::{configs, packs, staff};
 use crate::dev::netns::Netns;
 
 const CLUSTER_NAME: &str = "dev";
-pub(super) const USERS_GROUPS: u16 = 2;
+
 pub(super) const STATE_CACHE_BYTES: u64 = 2 << 20;
 
 /// The domains, each with the location of its router and the regions of its nodes.
@@ -93,7 +93,7 @@ pub struct DomainPlan {
 }
 
 /// All processes of a cluster, by domain.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct ClusterPlan {
     /// The domains.
     pub domains: Vec<DomainPlan>,
@@ -101,6 +101,7 @@ pub struct ClusterPlan {
     pub shop_address: SocketAddr,
     /// The section for `--issuer` in each configuration. It may be empty.
     pub(super) provider_section: String,
+    _ports: PortBlock,
 }
 
 impl ClusterPlan {
@@ -139,31 +140,28 @@ pub(super) fn prepare_cluster(
     staff::write_owners(layout, args.policy_wait)?;
     packs::write_packs(layout)?;
     let mut domains = Vec::new();
-    // All ports stay reserved until the plan is complete, so that none is assigned twice.
-    let mut reserved = Vec::new();
+    let mut block = PortBlock::claim()?;
     for (index, (domain, location, regions)) in (0..).zip(DOMAINS) {
-        let mut ports = PortAllocator::new(Netns::find_by_domain(&args.places, domain));
+        let mut ports = PortAllocator::new(Netns::find_by_domain(&args.places, domain), &mut block);
         let router = plan_router(layout, domain, location, args.base_port, index, &mut ports)?;
         let mut nodes = Vec::new();
-        for (number, region) in (1..).zip(regions) {
+        let count = if index == 0 { args.nodes.into() } else { regions.len() };
+        for (number, region) in (1..).zip(regions.into_iter().cycle().take(count)) {
             nodes.push(plan_node(layout, domain, region, number, &mut ports)?);
         }
         domains.push(DomainPlan { router, nodes });
-        reserved.push(ports);
     }
     let shop_address = match domains.first() {
         Some(first) if !args.processes => first.router.listen_address,
-        _ => PortAllocator::new(None).reserve_tcp()?,
+        _ => block.take_address()?,
     };
-    // The reserved ports are released, so that the processes can use them.
-    drop(reserved);
     let provider_section = configs::format_provider_section(args)?;
-    let plan = ClusterPlan { domains, shop_address, provider_section };
+    let plan = ClusterPlan { domains, shop_address, provider_section, _ports: block };
     for domain in &plan.domains {
         for node in &domain.nodes {
             write_file(
                 &node.config,
-                &(configs::format_node_config(layout, &plan, domain, node)
+                &(configs::format_node_config(layout, &plan, domain, node, args.groups)
                     + &configs::format_storage_section(args)
                     + args.node_tables),
             )?;
@@ -278,9 +276,9 @@ fn plan_node(
         region: region.into(),
         config: dir.join("node.toml"),
         dir,
-        peer_address: ports.reserve_udp()?,
-        edge_address: ports.reserve_tcp()?,
-        admin_address: ports.reserve_tcp()?,
+        peer_address: ports.take_address()?,
+        edge_address: ports.take_address()?,
+        admin_address: ports.take_address()?,
         netns: ports.netns.cloned(),
     })
 }
@@ -305,7 +303,7 @@ fn plan_router(
         &dir.join("identity"),
     )?;
     let listen_address = match base_port {
-        0 => ports.reserve_tcp()?,
+        0 => ports.take_address()?,
         port => SocketAddr::from((ports.ip_address(), port.saturating_add(index))),
     };
     Ok(RouterPlan {
@@ -314,7 +312,7 @@ fn plan_router(
         config: dir.join("router.toml"),
         dir,
         listen_address,
-        admin_address: ports.reserve_tcp()?,
+        admin_address: ports.take_address()?,
         netns: ports.netns.cloned(),
     })
 }

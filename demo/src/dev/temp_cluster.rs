@@ -37,6 +37,8 @@ impl TempCluster {
             dir: dir.path().join("state"),
             fresh: false,
             processes: false,
+            nodes: 3,
+            groups: 2,
             no_restart: false,
             places: Vec::new(),
             base_port: 0,

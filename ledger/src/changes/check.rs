@@ -185,6 +185,24 @@ impl Ledger {
         due.map(|draft| draft.id.clone()).collect()
     }
 
+    /// Returns whether a draft could clash with one of another domain: it claims a place, or has a new local share.
+    #[must_use]
+    pub fn concerns_others(&self, draft: &str) -> bool {
+        let list_shares = |file: &PackFile| {
+            let shares = file.rules().iter().map(|rule| rule.terms.local_share.clone());
+            Vec::from_iter(shares.filter(|shares| !shares.0.is_empty()))
+        };
+        match self.drafts.get(draft).map(|draft| &draft.change) {
+            Some(LawChange::Claim(_) | LawChange::Host(_)) => true,
+            Some(LawChange::Pack(new)) => {
+                let old = self.packs.versions_of(new.pack()).rfind(|stored| stored.is_current());
+                let old = old.map(|stored| list_shares(&stored.file)).unwrap_or_default();
+                list_shares(new).iter().any(|shares| !old.contains(shares))
+            }
+            _ => false,
+        }
+    }
+
     /// Checks that the draft still is the change that its author signed. Else it could undo a later tightening.
     fn check_still_fits(&self, origin: &StatementOrigin, draft: &DraftRecord) -> CheckResult {
         let author = self.require_staff(&draft.domain)?.find_signer(&draft.author.key);

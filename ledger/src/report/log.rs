@@ -45,6 +45,9 @@ impl Ledger {
                 None => format!("started {}", self.name_draft(&draft)?),
             },
             Content::Settle(reached) => format!("found that all nodes heed position {reached}"),
+            Content::SettleStatement(signature) => {
+                format!("found that all nodes heed position {}", self.find_position(&signature)?)
+            }
             Content::Staff(signed) => {
                 let summary = self.summarize_action(&origin.domain, &signed)?;
                 report.person =

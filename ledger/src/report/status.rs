@@ -104,6 +104,13 @@ impl Ledger {
         all.into_iter().map(|(id, record)| describe_suspension(id, record)).collect()
     }
 
+    /// Returns the time at which a suspension was lifted.
+    #[must_use]
+    pub fn find_lifting(&self, suspension: &str) -> Option<UnixMillis> {
+        let mut settled = self.drafts.values().filter(|draft| draft.phase == DraftPhase::Settled);
+        settled.find(|it| matches!(&it.change, LawChange::Lift(id) if id == suspension))?.starts_at
+    }
+
     /// Returns one key of a domain.
     #[must_use]
     pub fn report_key(&self, domain: &DomainId, key: &PublicKey) -> Option<v1::PolicyKey> {

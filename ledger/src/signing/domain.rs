@@ -9,7 +9,7 @@ use bailiwick_proto::store::{CommandProof, DomainStatement, ProvenCommand, State
 use prost::Message as _;
 
 use super::keys::{PublicKey, SigningKey, hash_parts};
-use crate::LedgerRefusal;
+use crate::{Ledger, LedgerRefusal};
 
 /// Signs for a domain.
 pub struct DomainSigner {
@@ -45,6 +45,12 @@ impl DomainSigner {
         self.key.sign(input.as_bytes())
     }
 
+    /// Signs something that an audit relies on. [`Ledger::has_signed`] checks it.
+    #[must_use]
+    pub fn sign_for_audit(&self, parts: &[&[u8]]) -> Vec<u8> {
+        self.key.sign(&audit_message(parts))
+    }
+
     /// Appends a proof to an encoded command. Releases that know no proofs skip it.
     #[must_use]
     pub fn add_proof(&self, group: &GroupId, mut command: Vec<u8>, allowed_by: &str) -> Vec<u8> {
@@ -64,6 +70,19 @@ impl DomainSigner {
 pub(crate) fn statement_message(statement: &DomainStatement) -> Vec<u8> {
     let hash = hash_parts(&[statement.domain.as_bytes(), &statement.body]);
     [b"bailiwick-domain-statement-1\n".as_slice(), &hash].concat()
+}
+
+fn audit_message(parts: &[&[u8]]) -> Vec<u8> {
+    [b"bailiwick-audit-1\n".as_slice(), &hash_parts(parts)].concat()
+}
+
+impl Ledger {
+    /// Returns whether a domain has made a signature with [`DomainSigner::sign_for_audit`].
+    #[must_use]
+    pub fn has_signed(&self, domain: &DomainId, parts: &[&[u8]], signature: &[u8]) -> bool {
+        let key = self.domain_key(domain);
+        key.is_some_and(|key| key.verify(&audit_message(parts), signature).is_ok())
+    }
 }
 
 fn proof_message(group: &GroupId, proof: &CommandProof, command: &[u8]) -> Vec<u8> {

@@ -282,3 +282,29 @@ fn suspensions_and_a_key_s_statements_have_bounds() {
     cluster.now.0 += 25 * HOUR_MS;
     act(&mut cluster, add_key(200)).unwrap();
 }
+
+#[test]
+fn a_change_of_a_domain_alone_keeps_its_time_when_control_takes_it_late() {
+    let mut alone = TestCluster::new();
+    let mut others =
+        TestCluster { ledger: alone.ledger.clone(), now: alone.now.plus_ms(48 * HOUR_MS) };
+    let (cut, before) = (alone.ledger.position(), alone.now);
+    let id = alone.draft_pack(&germany(3, "contextual")).unwrap();
+    alone.take_steps(&id, "ada submit, ben approve, ada activate").unwrap();
+    let activation = alone.ledger.list_statements(cut).last().unwrap().signature.clone();
+    alone.state("eu", Content::SettleStatement(activation)).unwrap();
+
+    others.join("in", &[]);
+    for statement in alone.ledger.list_statements(cut) {
+        others.ledger.record(others.ledger.judge(statement).unwrap()).unwrap();
+    }
+    assert_eq!([others.state_of(&id), others.answer_in("DE")], ["active", "contextual@eu"]);
+    let read_version = |until| {
+        let rules = others
+            .ledger
+            .restore_law(until)
+            .resolve_place(&"DE".parse().unwrap(), before.utc_date().unwrap());
+        rules.files().next().unwrap().version()
+    };
+    assert_eq!([before, before.plus_ms(HOUR_MS)].map(read_version), [2, 3]);
+}

@@ -33,9 +33,10 @@ impl PeerActivity {
         }
     }
 
-    /// Records that a frame of `bytes` arrived from the peer.
-    pub(crate) fn record_received(&self, bytes: usize) {
-        self.metrics.count_received_frame(bytes);
+    /// Records that a frame arrived from the peer.
+    pub(crate) fn record_received(&self, frame: &[u8]) {
+        self.metrics.count_received_frame(frame.len());
+        self.metrics.received_markers.observe(frame);
         let ms = u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX - 1);
         self.last_heard_ms.store(ms + 1, Ordering::Relaxed);
     }

@@ -71,7 +71,7 @@ impl StreamDispatcher {
     ) -> Result<StreamHeader, Option<Failure>> {
         let first = tokio::time::timeout(HEADER_TIMEOUT, source.recv(wire::HEADER_BYTES_MAX)).await;
         let Ok(Ok(Some(Frame { kind: FrameKind::Header, body }))) = first else { return Err(None) };
-        context.activity.record_received(body.len());
+        context.activity.record_received(&body);
         let header = StreamHeader::decode(body)
             .map_err(|error| Some(Failure::new(ErrorKind::Invalid, error.to_string())))?;
         let refused = self.authorize(&header, context).err();
@@ -173,7 +173,7 @@ async fn read_call_body(
 ) -> Result<Bytes, Failure> {
     match source.recv(context.frame_bytes_max).await {
         Ok(Some(Frame { kind: FrameKind::Data, body })) => {
-            context.activity.record_received(body.len());
+            context.activity.record_received(&body);
             Ok(body)
         }
         Ok(_) => Err(Failure::new(ErrorKind::Invalid, "a call without a message")),

@@ -345,7 +345,7 @@ impl LinkCore {
         let received = stream.source.recv(self.context.frame_bytes_max).await;
         let frame = received.map_err(|disconnect| self.uncertain_error(&disconnect))?;
         let frame = frame.ok_or_else(|| self.uncertain_error(&Disconnect::StreamCut))?;
-        self.context.activity.record_received(frame.body.len());
+        self.context.activity.record_received(&frame.body);
         match frame.kind {
             FrameKind::Data => Ok(frame.body),
             FrameKind::Failure => Err(CallError::PeerFailure {

@@ -248,7 +248,7 @@ impl FrameReceiver {
             .await
             .map_err(|disconnect| self.context.disconnect_to_error(disconnect))?;
         let Some(frame) = frame else { return Ok(None) };
-        self.context.activity.record_received(frame.body.len());
+        self.context.activity.record_received(&frame.body);
         let peer = || self.context.peer.node_id();
         match frame.kind {
             FrameKind::Data => Ok(Some(frame.body)),

@@ -380,7 +380,7 @@ impl MeshInner {
             connection.close();
             return Err(format!("{found} answers there"));
         }
-        activity.record_received(0);
+        activity.record_received(&[]);
         let context = self.new_peer_context(connection.peer_identity().clone(), activity);
         Ok(Arc::new(AnyLink::from_connection(connection, context, dialer)))
     }
@@ -471,7 +471,7 @@ impl MeshInner {
             slot.state = LinkState::Idle;
         }
         slot.activity.has_dialed.notify_waiters();
-        slot.activity.record_received(0);
+        slot.activity.record_received(&[]);
         slot.activity.clone()
     }
 }

@@ -12,7 +12,9 @@ use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::CommandDecodeError;
-use bailiwick_raft::types::{Entry, GroupMember, LogVersion, SnapshotMeta, TypeConfig, Vote};
+use bailiwick_raft::types::{
+    Entry, GroupMember, LogVersion, SnapshotMeta, TypeConfig, Vote, raft_id_to_node,
+};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
@@ -21,7 +23,7 @@ use prost::Message as _;
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
 use super::sender::{KnownMember, check_sender};
 use crate::catalog::{check_catalog_proposal, decode_catalog_command};
-use crate::cluster::{HEALTHY_AGE_MAX, RaftGroup, RaftGroups};
+use crate::cluster::{RaftGroup, RaftGroups};
 use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
 use crate::environment::Clock;
 use crate::proofs::{KEY_ROW_PREFIX, RefusalCounters, RefusalKind};
@@ -34,10 +36,6 @@ pub struct MessageGate {
     control: Arc<ControlState>,
     refusals: Arc<RefusalCounters>,
     clock: Clock,
-}
-
-fn is_current(group: &RaftGroup) -> bool {
-    group.staleness().is_some_and(|age| age <= HEALTHY_AGE_MAX)
 }
 
 impl MessageGate {
@@ -103,7 +101,7 @@ impl MessageGate {
             return Ok(());
         }
         let (raft_id, metrics) = (vote.leader_id.voted_for, group.raft().metrics());
-        let registered = self.control.view().ledger.find_holder(raft_id).cloned();
+        let registered = self.control.view().ledger.find_holder(raft_id_to_node(raft_id)).cloned();
         // No registration abroad has a say in a group that is pinned here.
         let registered = registered
             .filter(|node| group.id().pinned_to().is_none_or(|home| *home == node.domain));
@@ -113,9 +111,9 @@ impl MessageGate {
             KnownMember {
                 holder: registered.or_else(|| members.get_node(&raft_id).map(GroupMember::node_id)),
                 may_lead: metrics.vote == *vote || members.voter_ids().any(|id| id == raft_id),
-                is_group_current: is_current(group),
+                is_group_current: group.is_healthy(),
                 is_registry_current: metrics.last_applied.is_some()
-                    && groups.get(&GroupId::Control).is_some_and(|control| is_current(control)),
+                    && groups.get(&GroupId::Control).is_some_and(|control| control.is_healthy()),
             }
         };
         check_sender(from, known)
@@ -269,7 +267,7 @@ impl MessageGate {
     }
 
     fn audit_snapshot(&self, group: &RaftGroup, vote: &Vote, snapshot: &Snapshot) -> AuditResult {
-        let own_ledger = Arc::clone(&self.control.view().ledger);
+        let own_ledger = Arc::clone(&self.control.view().shared_ledger);
         let (last, applied) =
             (snapshot.meta.last_log_id, group.reader().applied_state().last_applied);
         let fits = |id| fits_history(id, vote.leader_id.term, applied);

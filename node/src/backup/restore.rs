@@ -31,7 +31,7 @@ use crate::cluster::TERM_JUMP;
 use crate::config::NodeConfig;
 use crate::crypto::KeyRing;
 use crate::decision_log::folder::find_place;
-use crate::start::groups::{build_wide_machine, open_group};
+use crate::start::replicas::{build_wide_machine, open_group};
 use crate::users::{AppliedPart, RowCipher, UsersMachine};
 
 /// More entries than a group takes between two copies of its log.

@@ -13,7 +13,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::store::state::AppliedState;
-use bailiwick_raft::types::LogId;
+use bailiwick_raft::types::{LogId, raft_id_to_node};
 use bailiwick_raft::wal::{LogPosition, WriteAheadLog};
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
@@ -52,16 +52,25 @@ pub(crate) enum BackupRound {
 }
 
 fn list_members(state: &AppliedState) -> impl Iterator<Item = u64> {
-    state.membership.membership().nodes().map(|(id, _)| *id)
+    state.membership.membership().nodes().map(|(id, _)| raft_id_to_node(*id))
 }
 
-/// Returns whether a group is the one that has written a backup. A restore shows by the jump of the term.
-fn continues(manifest: &BackupManifest, cluster_id: u64, state: &AppliedState) -> bool {
+/// Returns whether a group is the one that has written a backup. A restore shows by the jump of the term. A group
+/// that has moved meanwhile shows by the former members among the `living` nodes.
+fn continues_chain(
+    manifest: &BackupManifest,
+    cluster_id: u64,
+    state: &AppliedState,
+    living: &[u64],
+) -> bool {
     let Some(chain) = manifest.chains.last() else { return true };
     let is_restored =
         state.last_applied.is_some_and(|id| id.leader_id.term > chain.last_term + TERM_JUMP / 2);
     manifest.cluster_id == cluster_id
-        && (is_restored || list_members(state).any(|id| manifest.members.contains(&id)))
+        && (is_restored
+            || list_members(state)
+                .chain(living.iter().copied())
+                .any(|id| manifest.members.contains(&id)))
 }
 
 /// Writes the backup of one node.
@@ -94,7 +103,8 @@ impl BackupWriter {
         settings: BackupSettings,
         log: WriteAheadLog,
     ) -> Self {
-        let subjects = parts.groups.iter().map(|group| Some(group.id().clone())).chain([None]);
+        let groups = parts.machine.config.list_groups(parts.context.domain());
+        let subjects = groups.into_iter().map(Some).chain([None]);
         let rounds = subjects.map(|subject| (subject, Mutex::default())).collect();
         Self { parts, store, settings, log, rounds, failures: Default::default() }
     }
@@ -103,7 +113,7 @@ impl BackupWriter {
         BackupReader {
             store: self.store.clone(),
             newest_epoch: self.parts.machine.key_ring.newest_epoch(),
-            groups: self.parts.groups.iter().map(|group| group.id().clone()).collect(),
+            groups: self.parts.machine.config.list_groups(self.parts.context.domain()),
         }
     }
 
@@ -125,7 +135,8 @@ impl BackupWriter {
 
     /// Copies all that this node is responsible for.
     pub(crate) async fn copy_all(&self, round: BackupRound) -> Result<(), BackupError> {
-        let groups = self.parts.groups.iter().map(|group| self.run_round(Some(group), round));
+        let groups = Vec::from_iter(self.parts.groups.iter_served());
+        let groups = groups.iter().map(|group| self.run_round(Some(group), round));
         let copied = join_all(Vec::from_iter(groups)).await;
         copied.into_iter().chain([self.run_round(None, round).await]).collect()
     }
@@ -138,8 +149,8 @@ impl BackupWriter {
         &self,
         expiry: Option<LogExpiry>,
     ) -> Result<(), BackupError> {
-        let groups = self.parts.groups.iter().map(async |group| {
-            let copied = self.run_round(Some(group), BackupRound::Timed).await;
+        let groups = self.parts.groups.iter_served().map(|group| async move {
+            let copied = self.run_round(Some(&group), BackupRound::Timed).await;
             let failed_rounds = *self.rounds.get(&Some(group.id().clone()))?.lock().await;
             copied.err().filter(|_| self.settings.interval * failed_rounds < HELD_REWRITE_MAX)
         });
@@ -174,6 +185,7 @@ impl BackupWriter {
             }
             _ => failures.remove(&subject),
         };
+        failures.retain(|id, _| id.as_ref().is_none_or(|id| self.parts.groups.get(id).is_some()));
         self.parts.machine.report("backup", failures.values().next().cloned());
         outcome
     }
@@ -182,12 +194,7 @@ impl BackupWriter {
         let (data_dir, is_full) = (&self.parts.machine.config.data_dir, round == BackupRound::Full);
         self.store.copy_decisions(data_dir, self.now(), is_full).await?;
         // The mirror of an empty domain must not delete the models of the one that it should have been restored from.
-        let is_own = self
-            .parts
-            .machine
-            .upkeep
-            .last_backup(self.parts.groups.iter().map(|group| group.id()))
-            .is_some();
+        let is_own = self.parts.machine.upkeep.last_backup(&self.parts.groups).is_some();
         let is_writer = is_own && self.parts.learning.leads_domain();
         self.store.copy_models(is_writer.then_some(data_dir), self.now(), is_full).await
     }
@@ -236,14 +243,28 @@ impl BackupWriter {
             return Ok(());
         }
         let mut manifest = self.open_manifest(group, round).await?;
-        if !continues(&manifest, cluster_id, &group.reader().applied_state()) {
+        let peers = self.parts.peer_statuses.select_peers(|hello| Some(hello.raft_id)).into_iter();
+        let living = peers
+            .filter(|(_, peer)| Some(&peer.domain) == group.id().pinned_to())
+            .map(|(id, _)| id);
+        if !continues_chain(
+            &manifest,
+            cluster_id,
+            &group.reader().applied_state(),
+            &Vec::from_iter(living),
+        ) {
             return Err(BackupError::other(
                 "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",
             ));
         }
-        if self.is_writer_of(group) {
+        let is_cut_off = group.id().pinned_to().is_none() && self.parts.order.leases.is_alone();
+        let is_behind = manifest
+            .chains
+            .last()
+            .is_some_and(|chain| chain.last_index > group.reader().applied_state().applied_index());
+        if self.is_writer_of(group) && !(is_cut_off && is_behind) {
             // The other members may be stopping too.
-            if round != BackupRound::Last {
+            if round != BackupRound::Last && !is_cut_off {
                 group.read_barrier(self.settings.interval).await.map_err(BackupError::other)?;
             }
             manifest.cluster_id = cluster_id;
@@ -399,7 +420,12 @@ impl BackupWriter {
         manifest: &mut BackupManifest,
     ) -> Result<(), BackupError> {
         let now = self.now();
-        if self.parts.groups.users_groups().any(|group| find_clock_jump(group, now).is_some()) {
+        if self
+            .parts
+            .groups
+            .users_groups()
+            .any(|group| find_clock_jump(&group.reader().clone().into(), now).is_some())
+        {
             return Ok(());
         }
         let since_ms = now.0 - i64::from(self.settings.kept_days) * DAY_MS;

@@ -15,7 +15,7 @@ use bailiwick_raft::types::{GroupMember, LogVersion};
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use super::{PeerStatuses, RaftGroup, RaftGroups, SeedList};
+use super::{PeerStatuses, RaftGroup, SeedList};
 
 /// The pause between two attempts while the cluster gathers.
 pub(super) const GATHER_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +26,7 @@ const LISTENING_TIME: Duration = Duration::from_secs(6);
 ///
 /// With a `permit`, only that file lets the node found, and only once. Without one, the seeds decide.
 pub async fn found_groups(
-    groups: RaftGroups,
+    groups: Vec<Arc<RaftGroup>>,
     own: GroupMember,
     permit: Option<PathBuf>,
     seeds: Arc<SeedList>,

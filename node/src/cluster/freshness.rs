@@ -10,12 +10,29 @@ use crate::environment::Clock;
 
 /// A moment by two clocks. The process's own clock stands still while the machine sleeps, and the wall clock may jump.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Moment {
+pub(crate) struct Moment {
     uptime: Instant,
     wall: UnixMillis,
 }
 
 impl Moment {
+    pub(crate) fn now(clock: &Clock) -> Self {
+        Self { uptime: Instant::now(), wall: clock() }
+    }
+
+    /// Returns the time since an earlier moment, by the clock that says more.
+    pub(crate) fn since(self, earlier: Self) -> Duration {
+        let by_wall_clock = u64::try_from(self.wall.0.saturating_sub(earlier.wall.0));
+        self.uptime
+            .duration_since(earlier.uptime)
+            .max(Duration::from_millis(by_wall_clock.unwrap_or_default()))
+    }
+
+    /// Returns the time for which this process has run since.
+    pub(crate) fn elapsed(self) -> Duration {
+        self.uptime.elapsed()
+    }
+
     pub(super) fn earlier_by(self, age_ms: u32) -> Option<Self> {
         let uptime = self.uptime.checked_sub(Duration::from_millis(age_ms.into()))?;
         Some(Self { uptime, wall: self.wall.plus_ms(-i64::from(age_ms)) })
@@ -43,7 +60,7 @@ impl Freshness {
     }
 
     pub(super) fn now(&self) -> Moment {
-        Moment { uptime: Instant::now(), wall: (self.clock)() }
+        Moment::now(&self.clock)
     }
 
     pub(super) fn confirm(&self, moment: Moment) {
@@ -53,16 +70,13 @@ impl Freshness {
         }
     }
 
-    /// Returns the time since the last confirmation, by the clock that says more.
+    pub(super) fn confirmed_at(&self) -> Option<Moment> {
+        self.state.lock().confirmed
+    }
+
+    /// Returns the time since the last confirmation.
     pub(super) fn staleness(&self) -> Option<Duration> {
-        let confirmed = self.state.lock().confirmed?;
-        let by_wall_clock = u64::try_from((self.clock)().0.saturating_sub(confirmed.wall.0));
-        Some(
-            confirmed
-                .uptime
-                .elapsed()
-                .max(Duration::from_millis(by_wall_clock.unwrap_or_default())),
-        )
+        self.confirmed_at().map(|confirmed| self.now().since(confirmed))
     }
 
     pub(super) fn hear_leader(&self) {
@@ -73,8 +87,9 @@ impl Freshness {
         self.state.lock().leader_heard.is_some_and(|at| at.elapsed() <= within)
     }
 
-    pub(super) fn record_read(&self, age: Duration) {
-        self.state.lock().last_read = Some((Instant::now(), age));
+    /// A peer's read has no age, since the peer decides whether the state is fresh enough.
+    pub(super) fn record_read(&self, age: Option<Duration>) {
+        self.state.lock().last_read = Some((Instant::now(), age.unwrap_or_default()));
     }
 
     /// Returns the age of the state at the last read, if there was one within that time.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId, UnixMillis};
+use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
 use bailiwick_net::{CallError, Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Propose, ProposeAnswer};
@@ -29,8 +30,8 @@ use crate::environment::Clock;
 /// The version of the messages between members.
 pub(super) const FORMAT: u32 = 1;
 /// The longest wait for the next leader, when the last one has just handed over.
-const HANDOVER_WAIT_MAX: Duration = Duration::from_millis(400);
-const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_millis(400);
+pub(crate) const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The reason why a group did not take a command or answer a read.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -162,22 +163,40 @@ impl RaftGroup {
         Some((id, node.node_id()))
     }
 
+    /// Returns the members with their roles, as this replica knows them.
+    pub(crate) fn list_members(&self) -> Vec<(NodeId, &'static str)> {
+        let members = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let role =
+            |id| if members.voter_ids().any(|voter| voter == id) { "voter" } else { "learner" };
+        members.nodes().map(|(id, member)| (member.node_id(), role(*id))).collect()
+    }
+
     /// Checks that every member can apply the commands of `version`.
     ///
     /// # Errors
     /// A failure of kind `unavailable` while a member runs an older release.
     pub fn require_log_version(&self, version: LogVersion) -> Result<(), Failure> {
-        if self.reader.log_version() >= version {
-            return Ok(());
-        }
-        let words = format!("this works once all nodes of group {} are upgraded", self.id);
-        Err(Failure::new(ErrorKind::Unavailable, words))
+        require_log_version(&self.id, self.reader.log_version(), version)
     }
 
     /// Whether this node leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
+    }
+
+    /// Whether requests read this replica. A learner of a spread group is still arriving, or about to be deleted.
+    #[must_use]
+    pub fn is_served(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let now = metrics.borrow_watched();
+        let members = now.membership_config.membership();
+        let is_settled = || {
+            members.voter_ids().any(|id| id == now.id)
+                || members.nodes().count() < DOMAIN_VOTERS_MAX
+                || LogVersion::of_membership(members) < LogVersion::TWELFTH
+        };
+        now.running_state.is_ok() && members.get_node(&now.id).is_some() && is_settled()
     }
 
     /// Proposes a command here or at the leader, and waits until it is applied there.
@@ -196,7 +215,9 @@ impl RaftGroup {
                     Some((id, _)) if id == *self.raft.node_id() => {
                         self.propose_locally(command, within).await
                     }
-                    Some((_, name)) => self.forward_command(&name, command, within).await,
+                    Some((_, name)) => {
+                        forward_command((&self.mesh, &self.id), &name, command, within).await
+                    }
                     None => Err(GroupError::NoLeader { group: self.id.clone() }),
                 }
             }
@@ -212,6 +233,11 @@ impl RaftGroup {
     /// Returns whether the leader was heard at its last pulse. A leader counts once its quorum has confirmed it.
     pub(crate) fn has_live_leader(&self) -> bool {
         self.freshness.was_leader_heard(pulse_of(&self.id) * 3 / 2)
+    }
+
+    /// Returns whether a leader was heard since the start. Its pulse reaches only voters.
+    pub(crate) fn has_heard_leader(&self) -> bool {
+        self.freshness.was_leader_heard(Duration::MAX)
     }
 
     /// Repeats an attempt that found no leader, if there was one a moment ago. No leader means that nothing was done.
@@ -270,47 +296,61 @@ impl RaftGroup {
             return self.propose(command, within).await;
         }
         for peer in self.mesh.peer_directory().node_ids() {
-            match self.forward_command(&peer, command.clone(), within).await {
+            match forward_command((&self.mesh, &self.id), &peer, command.clone(), within).await {
                 Err(GroupError::NoLeader { .. }) => {}
                 taken => return taken,
             }
         }
         Err(GroupError::NoLeader { group: self.id.clone() })
     }
+}
 
-    async fn forward_command(
-        &self,
-        leader: &NodeId,
-        command: Bytes,
-        within: Duration,
-    ) -> Result<CommittedCommand, GroupError> {
-        let body = Propose { format: FORMAT, command: command.into() }.encode_to_vec().into();
-        let called =
-            wire::call_peer(&self.mesh, leader, RpcMethod::Propose, &self.id, body, within).await;
-        let answer = called.map_err(|error| self.map_call_error(error))?;
-        let answer =
-            ProposeAnswer::decode(answer).map_err(|error| self.map_decode_error(&error))?;
-        Ok(CommittedCommand { log_index: answer.log_index, outcome: answer.outcome.into() })
+pub(crate) fn require_log_version(
+    group: &GroupId,
+    used: LogVersion,
+    needed: LogVersion,
+) -> Result<(), Failure> {
+    if used >= needed {
+        return Ok(());
     }
+    let words = format!("this works once all nodes of group {group} are upgraded");
+    Err(Failure::new(ErrorKind::Unavailable, words))
+}
 
-    pub(super) fn map_call_error(&self, error: CallError) -> GroupError {
-        let group = self.id.clone();
-        match error {
-            CallError::PeerFailure { failure, .. } if failure.kind == ErrorKind::Unavailable => {
-                GroupError::NoLeader { group }
-            }
-            CallError::PeerFailure { failure, .. } if failure.kind == ErrorKind::Uncertain => {
-                GroupError::Uncertain { group }
-            }
-            CallError::PeerFailure { failure, .. } => GroupError::Refused(failure),
-            CallError::Uncertain { .. } => GroupError::Uncertain { group },
-            other if other.is_unsent() => GroupError::NoLeader { group },
-            _ => GroupError::Uncertain { group },
-        }
-    }
+/// Proposes a command at a group's leader. This node need not be a member.
+pub(crate) async fn forward_command(
+    (mesh, group): (&Mesh, &GroupId),
+    leader: &NodeId,
+    command: Bytes,
+    within: Duration,
+) -> Result<CommittedCommand, GroupError> {
+    let body = Propose { format: FORMAT, command: command.into() }.encode_to_vec().into();
+    let answer: ProposeAnswer =
+        call_leader((mesh, group), leader, (RpcMethod::Propose, body), within).await?;
+    Ok(CommittedCommand { log_index: answer.log_index, outcome: answer.outcome.into() })
+}
 
-    pub(super) fn map_decode_error(&self, error: &prost::DecodeError) -> GroupError {
-        GroupError::Broken { group: self.id.clone(), why: error.to_string() }
+pub(super) async fn call_leader<A: prost::Message + Default>(
+    (mesh, group): (&Mesh, &GroupId),
+    leader: &NodeId,
+    (method, body): (RpcMethod, Bytes),
+    within: Duration,
+) -> Result<A, GroupError> {
+    let called = wire::call_peer(mesh, leader, method, group, body, within).await;
+    A::decode(called.map_err(|error| map_call_error(group.clone(), error))?)
+        .map_err(|error| GroupError::Broken { group: group.clone(), why: error.to_string() })
+}
+
+fn map_call_error(group: GroupId, error: CallError) -> GroupError {
+    match error {
+        CallError::PeerFailure { failure, .. } => match failure.kind {
+            ErrorKind::Unavailable => GroupError::NoLeader { group },
+            ErrorKind::Uncertain => GroupError::Uncertain { group },
+            _ => GroupError::Refused(failure),
+        },
+        CallError::Uncertain { .. } => GroupError::Uncertain { group },
+        other if other.is_unsent() => GroupError::NoLeader { group },
+        _ => GroupError::Uncertain { group },
     }
 }
 

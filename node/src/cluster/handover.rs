@@ -6,13 +6,13 @@ use bailiwick_core::ids::NodeId;
 use bailiwick_net::RpcMethod;
 use bailiwick_raft::adapter::message_target;
 use bailiwick_raft::types::codec::Encode as _;
-use bailiwick_raft::types::{GroupMember, LogVersion, TypeConfig, Vote};
+use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 
 use super::bootstrap::log_version_of;
 use super::pulse::pulse_of;
-use super::{PeerStatuses, RaftGroup, wire};
+use super::{ClockMonitor, PeerStatuses, RaftGroup, wire};
 
 /// The longest wait for the heir. After that, an election finds a leader.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -101,5 +101,69 @@ impl RaftGroup {
         if handed.await.is_err() {
             tracing::warn!(group = %self.id(), "the group was not handed over in time");
         }
+    }
+
+    /// Hands the group over to a voter whose clock is right, if this node leads the group.
+    pub(crate) async fn yield_leadership(&self, clock_monitor: &ClockMonitor) {
+        let raft = self.raft();
+        if !self.is_leader() {
+            return;
+        }
+        let metrics = raft.metrics().borrow_watched().clone();
+        let replication = metrics.replication.unwrap_or_default();
+        let successor = choose_successor(
+            metrics.membership_config.membership(),
+            |id| Some(replication.get(&id)?.as_ref()?.index),
+            |name| clock_monitor.is_peer_right(name),
+        );
+        let Some(successor) = successor else { return };
+        tracing::warn!(group = %self.id(), successor, "hands over, since its clock is wrong");
+        if let Err(error) = raft.trigger().transfer_leader(successor).await {
+            tracing::debug!(group = %self.id(), %error, "the group was not handed over");
+        }
+    }
+}
+
+/// Returns the voter with the newest log among those whose clock is right. `log_index` returns the last entry that a
+/// member is known to have.
+fn choose_successor(
+    membership: &Membership,
+    log_index: impl Fn(RaftId) -> Option<u64>,
+    is_clock_right: impl Fn(&NodeId) -> bool,
+) -> Option<RaftId> {
+    let is_right =
+        |id: &RaftId| membership.get_node(id).is_some_and(|m| is_clock_right(&m.node_id()));
+    membership.voter_ids().filter(is_right).max_by_key(|id| log_index(*id))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use bailiwick_core::placement::NodeLocation;
+    use bailiwick_raft::types::{GroupMember, LogVersion};
+
+    use super::*;
+
+    /// Nodes 1 to 3 vote, and node 4 only follows. Node 1 leads with a wrong clock.
+    #[test]
+    fn a_group_goes_to_a_voter_whose_clock_is_right() {
+        let member = |id: RaftId| {
+            let location = NodeLocation {
+                name: format!("eu-west-{id}").parse().unwrap(),
+                domain: "eu".parse().unwrap(),
+                region: "eu-west".parse().unwrap(),
+            };
+            (id, GroupMember::new(location, LogVersion::NEWEST))
+        };
+        let nodes: BTreeMap<RaftId, GroupMember> = (1..=4).map(member).collect();
+        let membership = Membership::new(vec![[1, 2, 3].into()], nodes).unwrap();
+        let choose = |right: &[&str]| {
+            let log_index = |id: RaftId| (id > 1).then_some(100 - id);
+            choose_successor(&membership, log_index, |node| right.contains(&node.name.as_str()))
+        };
+        assert_eq!(choose(&["eu-west-2", "eu-west-3", "eu-west-4"]), Some(2));
+        assert_eq!(choose(&["eu-west-3", "eu-west-4"]), Some(3));
+        assert_eq!(choose(&["eu-west-4"]), None);
     }
 }

@@ -11,6 +11,7 @@ use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
 use bailiwick_proto::peer::Hello;
 use parking_lot::Mutex;
 use prost::Message as _;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::bootstrap::GATHER_INTERVAL;
@@ -31,13 +32,27 @@ pub type HelloBuilder = Arc<dyn Fn(&NodeId) -> Hello + Send + Sync>;
 #[derive(Default)]
 pub struct PeerStatuses {
     peers: Mutex<BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)>>,
+    /// Wakes the leaders of groups when a peer is ready to receive one.
+    pub(super) stays_changed: Notify,
 }
 
 impl PeerStatuses {
     /// Records the hello that a peer sent at `now`.
     pub fn record_hello(&self, site: NodeLocation, hello: Hello, now: UnixMillis) {
         let mut peers = self.peers.lock();
+        if peers.get(&site.node_id()).is_none_or(|(_, before, _)| before.stays != hello.stays) {
+            self.stays_changed.notify_waiters();
+        }
         peers.insert(site.node_id(), (site, hello, now));
+    }
+
+    /// Returns the peers for whose latest hello `read` has a value, each with that value.
+    pub fn select_peers<T>(&self, read: impl Fn(&Hello) -> Option<T>) -> Vec<(T, NodeId)> {
+        let peers = self.peers.lock();
+        peers
+            .iter()
+            .filter_map(|(peer, (_, hello, _))| Some((read(hello)?, peer.clone())))
+            .collect()
     }
 
     /// Returns the latest hello of each peer.
@@ -99,7 +114,7 @@ pub async fn run_hello_loop(
     }
 }
 
-pub(super) async fn exchange_hello(
+pub(crate) async fn exchange_hello(
     mesh: &Mesh,
     peer: &NodeId,
     own: &HelloBuilder,

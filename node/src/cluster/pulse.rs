@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::types::raft_id_to_node;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::RaftGroup;
@@ -31,7 +32,7 @@ pub(super) fn pulse_of(group: &GroupId) -> Duration {
 /// Keeps a replica confirmed, and its ticks off while the leader is heard. Runs until it is cancelled.
 pub async fn run_pulse(group: Arc<RaftGroup>, started_at: Instant) {
     // Nodes that start together would ask together for ever, and hold up requests each time. Raft ids are random.
-    let phase = u32::try_from(group.raft().node_id() % 100).unwrap_or_default();
+    let phase = u32::try_from(raft_id_to_node(*group.raft().node_id()) % 100).unwrap_or_default();
     let beats = || {
         let mut beats = interval_at(started_at + USERS_PULSE * phase / 100, pulse_of(group.id()));
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);

@@ -9,8 +9,8 @@ use openraft::ReadPolicy;
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 
-use super::group::FORMAT;
-use super::{GroupError, RaftGroup, wire};
+use super::group::{FORMAT, call_leader};
+use super::{GroupError, RaftGroup};
 
 /// A group counts as read for this long after a read. Its followers then stay fresh in advance.
 const RECENT_READ_TIME: Duration = Duration::from_secs(10);
@@ -70,17 +70,8 @@ impl RaftGroup {
                 self.answer_read_index(&asked, within).await
             }
             Some((_, leader)) => {
-                let body = asked.encode_to_vec().into();
-                let called = wire::call_peer(
-                    &self.mesh,
-                    &leader,
-                    RpcMethod::ReadIndex,
-                    self.id(),
-                    body,
-                    within,
-                );
-                let answer = called.await.map_err(|error| self.map_call_error(error))?;
-                ReadIndexAnswer::decode(answer).map_err(|error| self.map_decode_error(&error))
+                let call = (RpcMethod::ReadIndex, asked.encode_to_vec().into());
+                call_leader((&self.mesh, self.id()), &leader, call, within).await
             }
         }
     }
@@ -132,10 +123,26 @@ impl RaftGroup {
         self.freshness.staleness()
     }
 
+    /// Returns the moment from which [`RaftGroup::staleness`] counts.
+    pub(crate) fn confirmed_at(&self) -> Option<super::Moment> {
+        self.freshness.confirmed_at()
+    }
+
+    /// Returns whether a quorum has confirmed this replica as lately as a healthy group does.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.staleness().is_some_and(|age| age <= super::HEALTHY_AGE_MAX)
+    }
+
     /// Returns the age of the state at the last [`RaftGroup::ensure_fresh`], if that was in the last seconds.
     #[must_use]
     pub fn recent_read_age(&self) -> Option<Duration> {
         self.freshness.recent_read_age(RECENT_READ_TIME)
+    }
+
+    /// Returns the age of the state for a peer that reads it, and keeps the state fresh in advance for the next one.
+    pub(crate) fn note_read(&self) -> Option<Duration> {
+        self.freshness.record_read(None);
+        self.staleness()
     }
 
     /// Makes sure that this replica's state is at most `age_max` old. It asks the leader only if it must.
@@ -152,7 +159,7 @@ impl RaftGroup {
             self.read_barrier(within).await?;
             age = self.staleness();
         }
-        self.freshness.record_read(age.unwrap_or_default());
+        self.freshness.record_read(age);
         Ok(())
     }
 }

@@ -87,7 +87,7 @@ impl RaftGroup {
     pub async fn take_over(&self, lost: &BTreeSet<NodeId>) -> Result<(), Failure> {
         let refused =
             |why: String| Failure::new(ErrorKind::Stale, format!("group {}: {why}", self.id()));
-        if self.staleness().is_some_and(|age| age <= HEALTHY_AGE_MAX) {
+        if self.is_healthy() {
             return Err(refused("it had a quorum a moment ago".into()));
         }
         if let Some(alive) = lost.iter().find(|node| self.mesh.is_connected(node)) {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::pinned::{Pinned, clear_for_peer};
+use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{
@@ -13,6 +13,9 @@ use bailiwick_net::{
 };
 use bailiwick_proto::export::GlobalGroupFrame;
 use bytes::Bytes;
+
+/// A node of this domain that is down delays a call by this time.
+const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The bytes of one message of a group. The type says which peers may get them.
 pub(crate) enum GroupFrame {
@@ -71,6 +74,20 @@ pub(crate) async fn call_peer(
             Err(placement_error(group, peer, link.peer().domain()))
         }
     }
+}
+
+/// Calls a node of this domain with a message that must not leave the domain.
+pub(crate) async fn call_domestic<A: prost::Message + Default>(
+    mesh: &Mesh,
+    node: &NodeId,
+    (method, message): (RpcMethod, Vec<u8>),
+    timeout: Duration,
+) -> Option<A> {
+    let link = tokio::time::timeout(DIAL_TIMEOUT, mesh.get_or_dial(node)).await.ok()?.ok()?;
+    let message = Pinned::new(mesh.local_identity().domain.clone(), message);
+    let cleared = clear_for_peer(&message, &PeerDomain::new(node.domain.clone())).ok()?;
+    let target = RpcTarget::without_group(method);
+    A::decode(link.as_domestic()?.call_pinned(target, cleared, timeout).await.ok()?).ok()
 }
 
 fn placement_error(

@@ -49,20 +49,79 @@ pub struct RawRanking {
     /// The largest share of a slate that goes to random new items, so that they get their first events.
     #[schemars(extend("default" = 0.0))]
     pub exploration_share_max: Option<f64>,
+    /// An alert fires if the mean diversity of a week's lists is below this, 0 to 1.
+    #[schemars(extend("default" = ValueBounds::default().minima[0]))]
+    pub alert_diversity_min: Option<f64>,
+    /// The same for their novelty, in bits.
+    #[schemars(extend("default" = ValueBounds::default().minima[1]))]
+    pub alert_novelty_min: Option<f64>,
+    /// The same for the share of attention that small creators get.
+    #[schemars(extend("default" = ValueBounds::default().minima[2]))]
+    pub alert_small_creators_min: Option<f64>,
+    /// The same for the share of attention that items from the user's country get.
+    #[schemars(extend("default" = ValueBounds::default().minima[3]))]
+    pub alert_local_min: Option<f64>,
+    /// The same for the share of the catalog that was shown.
+    #[schemars(extend("default" = ValueBounds::default().coverage_min))]
+    pub alert_coverage_min: Option<f64>,
+    /// The same for one group's diversity, novelty or share of small creators, as a share of another group's.
+    #[schemars(extend("default" = ValueBounds::default().group_ratio_min))]
+    pub alert_group_ratio_min: Option<f64>,
+}
+
+/// The figures of public value below which an alert fires.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct ValueBounds {
+    /// Diversity, novelty, small creators and local items.
+    pub minima: [f64; 4],
+    /// The share of the catalog that was shown.
+    pub coverage_min: f64,
+    /// One group's mean as a share of another's.
+    pub group_ratio_min: f64,
+}
+
+impl Default for ValueBounds {
+    /// Not every catalog names creators and origins. The ratio is that of the four-fifths rule.
+    fn default() -> Self {
+        Self { minima: [0.05, 2.0, 0.0, 0.0], coverage_min: 0.001, group_ratio_min: 0.8 }
+    }
+}
+
+impl ValueBounds {
+    fn from_raw(errors: &mut ErrorCollector, raw: &RawRanking) -> Self {
+        let mut bounds = Self::default();
+        let [diversity, novelty, small_creators, local] = &mut bounds.minima;
+        for (name, value, most, bound) in [
+            ("diversity", raw.alert_diversity_min, 1.0, diversity),
+            ("novelty", raw.alert_novelty_min, 64.0, novelty),
+            ("small_creators", raw.alert_small_creators_min, 1.0, small_creators),
+            ("local", raw.alert_local_min, 1.0, local),
+            ("coverage", raw.alert_coverage_min, 1.0, &mut bounds.coverage_min),
+            ("group_ratio", raw.alert_group_ratio_min, 1.0, &mut bounds.group_ratio_min),
+        ] {
+            *bound = value.unwrap_or(*bound);
+            if !(0.0..=most).contains(bound) {
+                errors.0.push(format!("  ranking.alert_{name}_min: {bound} is not 0 to {most}"));
+            }
+        }
+        bounds
+    }
 }
 
 /// The checked `[ranking]` table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct RankingConfig {
     /// The objectives for slates.
     pub objectives: SlateObjectives,
     /// The largest share of a slate's items that exploration inserts.
     pub exploration_share_max: Ratio,
+    /// The bounds of the regulator's report.
+    pub bounds: ValueBounds,
 }
 
 impl RankingConfig {
     pub(super) fn from_raw(errors: &mut ErrorCollector, raw: &RawRanking) -> Self {
-        let mut found = Self::default();
+        let mut found = Self { bounds: ValueBounds::from_raw(errors, raw), ..Self::default() };
         let calibration = parse_ratio(errors, "calibration", raw.calibration);
         let freshness = parse_ratio(errors, "freshness", raw.freshness);
         let weighed = SlateObjectives::from_weights(calibration, freshness).ok_or_else(|| {

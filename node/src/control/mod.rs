@@ -13,7 +13,9 @@ pub use bailiwick_ledger::{DomainRecord, NodeRecord};
 pub use learning::{
     OptionOutOfBounds, check_options, cost_of_run, recent_privacy_costs, total_privacy_cost,
 };
-pub(crate) use learning::{is_automatic, is_running, is_training, list_manifests, remove_model};
+pub(crate) use learning::{
+    apply_alone, is_automatic, is_running, is_training, list_manifests, needs_control, remove_model,
+};
 pub use machine::{ControlMachine, FORMAT, decode_control_command};
 pub(crate) use proposal::{check_command_version, check_control_proposal};
 pub(crate) use snapshot_audit::SnapshotAudit;

@@ -7,11 +7,12 @@ use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{LimitKind, PackFile};
 use bailiwick_ledger::{DraftChange, StaffAction, StaffStatement};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::machine_change::Change;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
-    ControlCommand, DomainStatement, MachineChange, RegisterNode, StatementBody,
+    CircleCommand, ControlCommand, DomainStatement, MachineChange, RegisterNode, StatementBody,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -76,6 +77,9 @@ pub(crate) fn check_command_version(
         Ok((Command::Statement(statement), _)) => {
             find_later_version(&statement).unwrap_or((LogVersion::FOURTH, "statements"))
         }
+        Ok((Command::Circle(CircleCommand { action: Some(Action::Resume(_)), .. }), _)) => {
+            (LogVersion::TWELFTH, "runs of a domain alone")
+        }
         Ok((Command::Circle(_), _)) => (LogVersion::FIFTH, "learning circles"),
         _ => return Ok(()),
     };
@@ -109,6 +113,9 @@ pub(super) fn find_later_version(
             change: Some(Change::AddServerKey(_) | Change::RevokeServerKey(_)),
         }) => return Some((LogVersion::ELEVENTH, "server keys")),
         Content::Machine(_) => return Some(machines),
+        Content::SettleStatement(_) => {
+            return Some((LogVersion::TWELFTH, "statements in a domain's own order"));
+        }
         Content::PackFile(pack) => pack.source,
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
         Content::Staff(signed)
@@ -142,8 +149,7 @@ fn pack_domain(source: &str) -> Option<DomainId> {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_proto::store::circle_command::Action;
-    use bailiwick_proto::store::{CircleCommand, ClaimRun};
+    use bailiwick_proto::store::ClaimRun;
 
     use super::*;
 

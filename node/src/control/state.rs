@@ -9,11 +9,11 @@ use bailiwick_core::policy::PackSet;
 use bailiwick_ledger::{DomainRecord, Ledger, NodeRecord};
 use bailiwick_proto::edge::Issuer;
 use bailiwick_proto::store::control_row::Row;
-use bailiwick_proto::store::{ControlRow, DomainLearning};
+use bailiwick_proto::store::{ControlRow, DomainLearning, DomainStatement};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 
 use super::learning::adopt_shared_row;
@@ -30,8 +30,15 @@ pub struct ControlView {
     pub packs: Arc<PackSet>,
     /// The verdicts of these packs.
     pub(crate) verdicts: Arc<VerdictCache>,
-    /// The signed statements. The packs, nodes and domains here follow from them.
+    /// The signed statements: those of `shared_ledger`, then the waiting ones. Packs, nodes and domains follow from them.
     pub ledger: Arc<Ledger>,
+    /// The statements that `control` has ordered.
+    pub shared_ledger: Arc<Ledger>,
+    /// The statements that each domain has ordered, and `control` has not. Those of this node's domain come first, so
+    /// that no other domain can push them aside.
+    pub(crate) waiting: Vec<(DomainId, Vec<DomainStatement>)>,
+    /// The run and the models that this node's domain had when it was last alone.
+    pub(crate) home_learning: Option<Arc<DomainLearning>>,
     /// Nodes by domain and name.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Domains by name.
@@ -54,6 +61,9 @@ impl Default for ControlView {
             packs: Arc::new(PackSet::empty()),
             verdicts: Arc::default(),
             ledger: Arc::default(),
+            shared_ledger: Arc::default(),
+            waiting: Vec::new(),
+            home_learning: None,
             nodes: BTreeMap::new(),
             domains: BTreeMap::new(),
             cluster_version: 0,
@@ -91,7 +101,37 @@ impl ControlView {
     /// Returns a domain's latest run, its models, and the privacy budget spent on its people.
     #[must_use]
     pub fn learning_of(&self, domain: &DomainId) -> &DomainLearning {
-        self.domain_learning.get(domain.as_str()).unwrap_or(&self.shared_learning)
+        let own = self.waiting_learning().filter(|own| own.domain == domain.as_str());
+        own.unwrap_or_else(|| {
+            self.domain_learning.get(domain.as_str()).unwrap_or(&self.shared_learning)
+        })
+    }
+
+    /// Returns the statements that a domain has ordered, and `control` has not.
+    pub(crate) fn waiting_of(&self, domain: &DomainId) -> &[DomainStatement] {
+        self.waiting
+            .iter()
+            .find(|(known, _)| known == domain)
+            .map_or(&[], |(_, statements)| statements)
+    }
+
+    /// Returns whether the ledger has taken all of them.
+    pub(crate) fn heeds_waiting(&self, domain: &DomainId) -> bool {
+        self.waiting_of(domain).iter().all(|it| self.ledger.find_position(&it.signature).is_some())
+    }
+
+    /// Returns the learning of this node's domain, if `control` has an older one.
+    pub(crate) fn waiting_learning(&self) -> Option<&DomainLearning> {
+        let shared = |own: &DomainLearning| {
+            self.domain_learning.get(&own.domain).map_or(0, |it| it.home_revision)
+        };
+        self.home_learning.as_deref().filter(|own| own.home_revision > shared(own))
+    }
+
+    /// Returns a number that changes with the view.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.applied_index ^ self.ledger.fingerprint() ^ self.shared_ledger.fingerprint()
     }
 
     /// Returns the users groups of a domain.
@@ -106,6 +146,8 @@ impl ControlView {
 #[derive(Default)]
 pub struct ControlState {
     view: RwLock<Arc<ControlView>>,
+    /// Held while the next view is made, so that readers need not wait.
+    change_turn: Mutex<()>,
 }
 
 impl ControlState {
@@ -113,6 +155,39 @@ impl ControlState {
     #[must_use]
     pub fn view(&self) -> Arc<ControlView> {
         self.view.read().clone()
+    }
+
+    fn change_view(&self, change: impl FnOnce(&mut ControlView)) {
+        let _turn = self.change_turn.lock();
+        let mut next = ControlView::clone(&self.view());
+        change(&mut next);
+        *self.view.write() = Arc::new(next);
+    }
+
+    /// Replaces the statements of a domain that wait for `control`. Returns whether the ledger takes them all.
+    pub(crate) fn adopt_waiting(
+        &self,
+        domain: &DomainId,
+        is_own: bool,
+        statements: &[DomainStatement],
+    ) -> bool {
+        if self.view().waiting_of(domain) != statements {
+            self.change_view(|next| {
+                next.waiting.retain(|(known, _)| known != domain);
+                next.waiting.insert(
+                    if is_own { 0 } else { next.waiting.len() },
+                    (domain.clone(), statements.to_vec()),
+                );
+                next.adopt_ledger(Arc::clone(&next.shared_ledger));
+            });
+        }
+        self.view().heeds_waiting(domain)
+    }
+
+    pub(crate) fn adopt_home_learning(&self, learning: Option<DomainLearning>) {
+        if self.view().home_learning.as_deref() != learning.as_ref() {
+            self.change_view(|next| next.home_learning = learning.map(Arc::new));
+        }
     }
 
     /// Reads the view again from the group's rows, and returns its ledger. After an error, the view is as before.
@@ -142,8 +217,12 @@ impl ControlState {
             }
         }
         let ledger = Arc::new(ledger);
-        fresh.adopt_ledger(&ledger);
-        *self.view.write() = Arc::new(fresh);
+        self.change_view(|next| {
+            let (waiting, home_learning) =
+                (std::mem::take(&mut next.waiting), next.home_learning.take());
+            *next = ControlView { waiting, home_learning, ..fresh };
+            next.adopt_ledger(Arc::clone(&ledger));
+        });
         Ok(ledger)
     }
 
@@ -153,15 +232,15 @@ impl ControlState {
         ledger: &Arc<Ledger>,
         applied: u64,
     ) {
-        let mut next = ControlView::clone(&self.view());
-        next.applied_index = applied;
-        // Rows of the control group are never deleted, only replaced.
-        let rows = changed.iter().filter_map(|(key, value)| decode_row(key, value.as_ref()?));
-        rows.for_each(|row| next.apply_row(row));
-        if !Arc::ptr_eq(&next.ledger, ledger) {
-            next.adopt_ledger(ledger);
-        }
-        *self.view.write() = Arc::new(next);
+        self.change_view(|next| {
+            next.applied_index = applied;
+            // Rows of the control group are never deleted, only replaced.
+            let rows = changed.iter().filter_map(|(key, value)| decode_row(key, value.as_ref()?));
+            rows.for_each(|row| next.apply_row(row));
+            if !Arc::ptr_eq(&next.shared_ledger, ledger) {
+                next.adopt_ledger(Arc::clone(ledger));
+            }
+        });
     }
 }
 
@@ -187,10 +266,20 @@ impl ControlView {
         }
     }
 
-    fn adopt_ledger(&mut self, ledger: &Arc<Ledger>) {
+    fn adopt_ledger(&mut self, shared: Arc<Ledger>) {
+        let mut ledger = Arc::clone(&shared);
+        for (_, statements) in &mut self.waiting {
+            statements.retain(|it| shared.find_position(&it.signature).is_none());
+            for statement in statements {
+                if let Ok(entry) = ledger.judge(statement) {
+                    // This release has just judged the entry, so it can read it.
+                    let _ = Arc::make_mut(&mut ledger).record(entry);
+                }
+            }
+        }
         (self.packs, self.verdicts) = (Arc::new(ledger.law_in_force()), Arc::default());
         (self.nodes, self.domains) = (ledger.nodes().clone(), ledger.domains().clone());
-        self.ledger = Arc::clone(ledger);
+        (self.ledger, self.shared_ledger) = (ledger, shared);
     }
 }
 

@@ -120,6 +120,12 @@ impl DomainSecret {
         mac.first_chunk().copied().unwrap_or_default()
     }
 
+    /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.
+    #[must_use]
+    pub fn case_id(&self, user_key: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
+        self.erasure_key.compute_mac_128(&[&[b"case", &user_key.0[..]], parts].concat())
+    }
+
     /// Returns the key that seals the domain's backups.
     pub(crate) fn backup_key(&self) -> &DataKey {
         &self.backup_key

@@ -61,10 +61,18 @@ pub struct LoggedRecord<'a> {
     log_id: &'a [u8],
     /// The bytes that stand for the user. They are empty if the record names none.
     pub subject: &'a [u8],
+    /// The number of its content in the file. Records of releases 0.1 and 0.2 have none.
+    pub content_number: Option<u32>,
     content: &'a DecisionRecord,
 }
 
 impl LoggedRecord<'_> {
+    /// Returns false for a record that only lists the explored items of a decision.
+    #[must_use]
+    pub fn is_decision(self) -> bool {
+        self.content.explored.is_empty()
+    }
+
     /// Returns the whole record.
     #[must_use]
     pub fn to_record(self) -> DecisionRecord {
@@ -81,12 +89,16 @@ impl LoggedRecord<'_> {
 ///
 /// # Errors
 /// [`ChainError`] if the chain is broken.
-pub fn visit_records(
+pub fn visit_records(path: &Path, visit: impl FnMut(LoggedRecord<'_>)) -> Result<(), ChainError> {
+    let bytes = std::fs::read(path).map_err(ChainError::io(path))?;
+    ChainPrefix::read(path, &bytes)?.map_or(Ok(()), |chain| visit_chain(path, &chain, visit))
+}
+
+pub(super) fn visit_chain(
     path: &Path,
+    chain: &ChainPrefix<'_>,
     mut visit: impl FnMut(LoggedRecord<'_>),
 ) -> Result<(), ChainError> {
-    let bytes = std::fs::read(path).map_err(ChainError::io(path))?;
-    let Some(chain) = ChainPrefix::read(path, &bytes)? else { return Ok(()) };
     let (mut contents, mut at_ms) = (Vec::new(), 0_i64);
     let visit_frame = |body: &&[u8]| {
         if chain.hash.len() != HASH_BYTES {
@@ -95,6 +107,7 @@ pub fn visit_records(
                 at_ms: content.at_ms,
                 log_id: &content.log_id,
                 subject: &content.row_key,
+                content_number: None,
                 content,
             });
             return Some(());
@@ -110,6 +123,7 @@ pub fn visit_records(
                 at_ms,
                 log_id,
                 subject,
+                content_number: Some(number / 2),
                 content: contents.get(*number as usize / 2)?,
             });
         }

@@ -20,7 +20,7 @@ const ENDING: &str = "batches";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LogFileName {
     /// The days that its records are kept. Releases 0.1 and 0.2 named none.
-    pub(super) log_days: Option<u32>,
+    pub(crate) log_days: Option<u32>,
     /// The time of its first record; for those releases the start of that day.
     pub(crate) began: UnixMillis,
 }
@@ -35,6 +35,11 @@ impl LogFileName {
             UnixMillis(day.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_millisecond());
         let log_days = parts.next()?.parse().ok();
         Some(Self { log_days, began: midnight.plus_ms(log_days.map_or(0, |_| number)) })
+    }
+
+    /// Does the same for a file of records, and returns `None` for a torn end.
+    pub(crate) fn parse_records(path: &str) -> Option<Self> {
+        Self::parse(path).filter(|_| path.ends_with(ENDING) || path.ends_with(".log"))
     }
 
     pub(super) fn path_in(self, dir: &Path) -> PathBuf {
@@ -58,11 +63,12 @@ pub(crate) struct LogExpiry {
 }
 
 impl LogExpiry {
+    pub(crate) fn find_end(self, name: LogFileName) -> UnixMillis {
+        name.day_end().plus_ms(i64::from(name.log_days.unwrap_or(self.log_days_max)) * DAY_MS)
+    }
+
     pub(crate) fn has_expired(self, path: &str) -> bool {
-        let end = |name: LogFileName| {
-            name.day_end().plus_ms(i64::from(name.log_days.unwrap_or(self.log_days_max)) * DAY_MS)
-        };
-        LogFileName::parse(path).is_some_and(|name| end(name) <= self.now)
+        LogFileName::parse(path).is_some_and(|name| self.find_end(name) <= self.now)
     }
 }
 
@@ -76,10 +82,10 @@ pub(crate) fn list_files(dir: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
 
 /// Lists the files of records in a folder, the oldest of each series first.
 pub(crate) fn list_record_files(dir: &Path) -> io::Result<Vec<(LogFileName, PathBuf)>> {
-    let has_records = |name: &str| name.ends_with(ENDING) || name.ends_with(".log");
-    let files = list_files(dir)?.into_iter().filter(|(name, _)| has_records(name));
-    let mut found =
-        Vec::from_iter(files.filter_map(|(name, path)| Some((LogFileName::parse(&name)?, path))));
+    let files = list_files(dir)?.into_iter();
+    let mut found = Vec::from_iter(
+        files.filter_map(|(name, path)| Some((LogFileName::parse_records(&name)?, path))),
+    );
     found.sort();
     Ok(found)
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bailiwick_base::durable;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::DecisionRecord;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::QUEUE_RECORDS_MAX;
 use super::batch::BatchEncoder;
@@ -90,10 +90,16 @@ impl DecisionLogWriter {
     }
 
     /// Writes records until the last sender is gone. Then everything is written and synced.
-    pub(super) fn run(mut self, mut records: mpsc::Receiver<PendingRecord>) -> io::Result<()> {
+    pub(super) fn run(
+        mut self,
+        mut records: mpsc::Receiver<PendingRecord>,
+        written: &watch::Sender<u64>,
+    ) -> io::Result<()> {
         let mut batch = Vec::new();
         while records.blocking_recv_many(&mut batch, QUEUE_RECORDS_MAX) > 0 {
+            let taken = batch.len() as u64;
             self.append(std::mem::take(&mut batch))?;
+            written.send_modify(|count| *count += taken);
             self.series
                 .values_mut()
                 .flat_map(|series| &mut series.open_file)

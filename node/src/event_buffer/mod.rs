@@ -46,6 +46,8 @@ pub enum DeliveryOutcome {
     Dropped,
     /// The group can't take the batch now. Its later batches wait too.
     Deferred,
+    /// The law of the batch's places is not known now. It alone waits.
+    Undecided,
 }
 
 /// The result of one round of delivery.
@@ -179,6 +181,7 @@ impl EventBuffer {
             match deliver(batch).await {
                 DeliveryOutcome::Delivered => report.delivered += 1,
                 DeliveryOutcome::Dropped => report.dropped += 1,
+                DeliveryOutcome::Undecided => continue,
                 DeliveryOutcome::Deferred => {
                     stuck.push(group);
                     continue;

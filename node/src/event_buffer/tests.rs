@@ -127,6 +127,17 @@ async fn a_group_that_is_not_back_keeps_its_order_and_holds_up_nobody_else() {
 }
 
 #[tokio::test]
+async fn a_batch_whose_law_is_not_known_waits_alone() {
+    let story = Story::new();
+    story.put(GROUP, "a", NOW);
+    story.put(GROUP, "b", NOW.plus_ms(1));
+    let not_a =
+        |id: &str| if id == "a" { DeliveryOutcome::Undecided } else { DeliveryOutcome::Delivered };
+    let (_, flushed) = story.deliver(NOW.plus_ms(HOUR), not_a).await;
+    assert_eq!((flushed.delivered, flushed.waiting), (1, 1));
+}
+
+#[tokio::test]
 async fn what_was_withdrawn_meanwhile_is_dropped_for_good() {
     let story = Story::new();
     story.put(GROUP, "a", NOW);

@@ -109,7 +109,7 @@ impl SyncState {
 }
 
 impl IndexSync {
-    fn catalog_group(&self) -> Option<&Arc<RaftGroup>> {
+    fn catalog_group(&self) -> Option<Arc<RaftGroup>> {
         self.groups.get(&GroupId::Catalog(0))
     }
 
@@ -284,7 +284,7 @@ impl IndexSync {
         });
         let manifest = written.join().await.map_err(|_| GenerationError::TaskFailed)??;
         let sha256 = manifest.sha256.clone();
-        let proposed = propose_generation(group, &self.signer, manifest).await;
+        let proposed = propose_generation(&group, &self.signer, manifest).await;
         // If it is unknown whether the generation was published, the file stays until another one is published.
         if proposed.as_ref().is_err_and(|failure| failure.kind != ErrorKind::Uncertain) {
             self.blob_store.remove(&sha256)?;

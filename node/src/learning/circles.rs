@@ -18,7 +18,9 @@ use jiff::civil::Date;
 use prost::Message;
 
 use super::{FederatedLearning, privacy_budget};
-use crate::control::{ControlView, is_running, list_manifests, remove_model, total_privacy_cost};
+use crate::control::{
+    ControlView, is_running, list_manifests, needs_control, remove_model, total_privacy_cost,
+};
 
 pub(crate) fn terms_to_proto(terms: &CircleTerms) -> StoredCircleTerms {
     StoredCircleTerms {
@@ -62,6 +64,8 @@ pub(crate) fn terms_from_proto(terms: Option<&StoredCircleTerms>) -> CircleTerms
 pub(crate) struct CircleView {
     pub(crate) control: Arc<ControlView>,
     pub(crate) now: UnixMillis,
+    /// This node's domain, while it is alone.
+    pub(crate) alone: Option<DomainId>,
 }
 
 impl CircleView {
@@ -107,7 +111,22 @@ impl CircleView {
                 .fold(0.0, f64::max);
             budget.map(|budget| PlannedNoise { budget, spent: PrivacyCost(spent) })
         };
-        self.law().plan_circles(&self.control.domains.keys().cloned().collect(), named, noise)
+        let named = named.filter(|_| self.alone.is_none());
+        self.law().plan_circles(&self.list_domains().cloned().collect(), named, noise)
+    }
+
+    /// Returns the domains that can learn now.
+    pub(crate) fn list_domains(&self) -> impl Iterator<Item = &DomainId> {
+        self.control
+            .domains
+            .keys()
+            .filter(|domain| self.alone.as_ref().is_none_or(|own| own == *domain))
+    }
+
+    /// Returns a domain's run, if it is under way. One that needs `control` stands still while the domain is alone.
+    pub(crate) fn running_run(&self, domain: &DomainId) -> Option<&LearningRun> {
+        self.latest_run(domain)
+            .filter(|run| is_running(run) && !(self.alone.is_some() && needs_control(run)))
     }
 
     fn list_models(&self, domain: &DomainId) -> impl Iterator<Item = &ModelManifest> {
@@ -151,7 +170,8 @@ impl CircleView {
 
 impl FederatedLearning {
     pub(crate) fn circle_view(&self) -> CircleView {
-        CircleView { control: self.control.view(), now: (self.clock)() }
+        let alone = self.order.leases.is_alone().then(|| self.domain().clone());
+        CircleView { control: self.control.view(), now: (self.clock)(), alone }
     }
 
     /// This domain's run, if it is under way and allowed.
@@ -207,12 +227,17 @@ impl FederatedLearning {
 
     /// Returns whether a file with these terms may go to another domain now.
     pub(crate) fn may_send_abroad(&self, terms: &StoredCircleTerms, to: &DomainId) -> bool {
-        self.require_lease().is_ok() && self.circle_view().may_hold(Some(terms), to)
+        let is_leased = |domain: &String| {
+            domain.parse().is_ok_and(|it| !self.order.leases.left_of(&it).is_zero())
+        };
+        self.require_lease().is_ok()
+            && terms.domains.iter().all(is_leased)
+            && self.circle_view().may_hold(Some(terms), to)
     }
 
     /// Returns whether this node claims runs and reviews models for its domain. Other domains have no vote in that.
     pub(crate) fn leads_domain(&self) -> bool {
-        self.groups.users_groups().next().is_some_and(|group| group.is_leader())
+        self.shards.first().group.is_leader()
     }
 }
 
@@ -245,7 +270,7 @@ mod tests {
                 shared_learning,
                 ..Default::default()
             });
-            let view = CircleView { control, now: UnixMillis(1_796_000_000_000) };
+            let view = CircleView { control, now: UnixMillis(1_796_000_000_000), alone: None };
             list_manifests(&view.lawful_models(&domain.parse().unwrap())).count()
         };
         for (domain, afterwards) in [("eu", 2), ("us", 1)] {

@@ -11,8 +11,8 @@ use bailiwick_net::{Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{LearnKey, LearnKeyRequest, Serving, ServingRequest};
 use bailiwick_proto::store::circle_command::Action;
-use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::{CircleCommand, LearningRun};
+
+use bailiwick_proto::store::LearningRun;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -24,12 +24,13 @@ use super::circles::terms_from_proto;
 use super::{LearningSettings, UpdateCounter};
 use crate::blobs::BlobTransfer;
 use crate::catalog::ItemCatalog;
-use crate::cluster::{ControlClient, RaftGroups};
+use crate::cluster::RaftGroups;
 use crate::control::ControlState;
+use crate::domain_order::DomainOrder;
 use crate::environment::Clock;
-use crate::learning::participant::users::UserShardReader;
 use crate::models::ModelStore;
 use crate::policy::PolicyResolver;
+use crate::shards::UserShards;
 
 /// Version of the messages between nodes.
 pub(crate) const FORMAT: u32 = 1;
@@ -56,15 +57,15 @@ pub struct FederatedLearning {
     /// Domain of the node.
     pub local_domain: LocalDomain,
     /// Proposes the commands about runs and models.
-    pub control_client: Arc<ControlClient>,
+    pub order: Arc<DomainOrder>,
     /// Connections to peers.
     pub mesh: Arc<Mesh>,
     /// State of the control group: runs, models, nodes and domains.
     pub control: Arc<ControlState>,
     /// Raft groups that run on this node.
     pub groups: RaftGroups,
-    /// Readers of this domain's users groups.
-    pub shard_readers: Vec<UserShardReader>,
+    /// The users of this domain.
+    pub shards: Arc<UserShards>,
     /// Resolves the policy for a user.
     pub policy: Arc<PolicyResolver>,
     /// The item catalog.
@@ -137,7 +138,7 @@ impl FederatedLearning {
         from: &VerifiedPeer,
         run: &[u8],
     ) -> Result<LearningRun, Failure> {
-        self.control_group()?.read_barrier(CALL_TIMEOUT).await?;
+        self.order.confirm_view(CALL_TIMEOUT).await?;
         let is_coordinator = |current: &LearningRun| {
             current.run == run
                 && current.coordinator == from.node_id().to_string()
@@ -154,21 +155,12 @@ impl FederatedLearning {
         self.check_run(&current).map(|()| current)
     }
 
-    /// Changes this domain's run or models in the control group, on the node's own account.
+    /// Changes this domain's run or models, on the node's own account.
     ///
     /// # Errors
     /// [`Failure`] if the group refuses the change, or can't be reached.
     pub async fn propose_action(&self, action: Action) -> Result<(), Failure> {
-        self.commit_action(action, "the learning of a node").await
-    }
-
-    pub(crate) async fn commit_action(
-        &self,
-        action: Action,
-        allowed_by: &str,
-    ) -> Result<(), Failure> {
-        let command = CircleCommand { node: self.node.to_string(), action: Some(action) };
-        self.control_client.commit(Change::Circle(command), allowed_by).await
+        self.order.commit_action(action, "the learning of a node").await
     }
 
     /// Runs work that blocks on the disk or computes for long.
@@ -180,7 +172,7 @@ impl FederatedLearning {
         self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
     }
 
-    pub(crate) fn control_group(&self) -> Result<&Arc<crate::cluster::RaftGroup>, Failure> {
+    pub(crate) fn control_group(&self) -> Result<Arc<crate::cluster::RaftGroup>, Failure> {
         let group = self.groups.get(&bailiwick_core::ids::GroupId::Control);
         group.ok_or_else(|| Failure::new(ErrorKind::Broken, "no control group runs here"))
     }

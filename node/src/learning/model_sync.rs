@@ -41,8 +41,7 @@ async fn sweep_models(learning: &Arc<FederatedLearning>) {
     let mut ticks = steady_ticks(SYNC_INTERVAL);
     loop {
         ticks.tick().await;
-        // Before the view is first confirmed, it may name the models of long ago.
-        let is_confirmed = learning.control_group().is_ok_and(|group| group.staleness().is_some());
+        let is_confirmed = learning.order.was_view_confirmed();
         let used = Some((learning.list_used_models(), learning.models.served_hash()));
         if !is_confirmed || swept == used && swept_at.elapsed() < SWEEP_INTERVAL {
             continue;

@@ -20,10 +20,11 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use crate::cluster::UpgradeHold;
+use crate::cluster::{StayBook, UpgradeHold};
 use crate::config::NodeConfig;
 use crate::control::ControlState;
 use crate::crypto::{KekRing, SecretKey};
+use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;
 
 pub use issuer_files::ISSUER_DIR;
@@ -94,6 +95,8 @@ pub struct LocalMachine {
     pub(crate) certificates: Option<Arc<ProcessCertificates>>,
     pub(crate) upgrade: Arc<UpgradeHold>,
     pub(crate) upkeep: Arc<UpkeepStatus>,
+    pub(crate) stays: Arc<StayBook>,
+    pub(crate) audit: AuditStatus,
     /// A hash of each setting that all nodes of a domain should share.
     pub(crate) setting_hashes: BTreeMap<String, Vec<u8>>,
     pub(crate) started_at: Instant,
@@ -132,6 +135,8 @@ impl LocalMachine {
                 config.cluster.finalize_upgrades,
             )),
             upkeep: Arc::new(UpkeepStatus::new(config)),
+            stays: Arc::new(StayBook::new(&config.data_dir)),
+            audit: AuditStatus::default(),
             setting_hashes: settings
                 .map(|(name, text)| (name.to_owned(), Sha256::digest(text).to_vec()))
                 .into(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::learning::{DomainLists, ItemTrends};
 use bailiwick_core::ranking::Blends;
-use bailiwick_proto::peer::ListsStamp;
+use bailiwick_proto::peer::{ListsStamp, PopularCount};
 
 use super::item_numbering::{ItemNumbering, NumberedItems};
 
@@ -21,6 +21,8 @@ pub struct ServedLists {
     pub blends: Blends,
     /// The state that all this was built from.
     pub stamp: ListsStamp,
+    /// The counts of popular items, for the nodes that lack some users groups.
+    pub popular: Vec<PopularCount>,
 }
 
 impl NumberedItems for ServedLists {

@@ -105,12 +105,7 @@ impl Enrollment for OperatorService {
     /// Only the admitted key is renewed. So what a stolen issuing key has signed ends with that key.
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<Credentials>, Status> {
         let (process, certificate) = read_caller(&request)?;
-        self.statements
-            .client
-            .group
-            .read_barrier(CONFIRMATION_TIMEOUT)
-            .await
-            .map_err(Failure::from)?;
+        self.cluster.order.confirm_view(CONFIRMATION_TIMEOUT).await?;
         let issuer = self.current_issuer().ok_or_else(|| {
             Failure::new(ErrorKind::Unavailable, "that node lacks the issuing key")
         })?;

@@ -33,6 +33,7 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
         let (view, own) = (cluster.control.view(), cluster.context.identity.node_id());
         // A registry that is behind might lack a node.
         if ring.current_epoch() == ring.newest_epoch()
+            || !cluster.order.was_view_confirmed()
             || cluster.context.policy.lease_left().is_zero()
         {
             continue;

@@ -122,16 +122,18 @@ impl OperatorService {
     }
 
     pub(super) async fn state_change(&self, change: Change) -> Result<(), Failure> {
-        let group = &self.statements.client.group;
+        let (group, content) = (&self.statements.client.group, to_content(change));
         // An old view could call a change stated that a later one has undone.
-        group.read_barrier(self.cluster.context.time_limits.write_timeout).await?;
+        if !self.cluster.order.takes_content(&content) {
+            group.read_barrier(self.cluster.context.time_limits.write_timeout).await?;
+        }
         if group.reader().log_version() < LogVersion::SIXTH {
             return Err(Failure::new(
                 ErrorKind::Stale,
                 "this works after `bailiwick cluster finalize-upgrade`",
             ));
         }
-        self.statements.state(to_content(change)).await
+        self.statements.state(content).await
     }
 
     async fn add_epoch(&self, new: &EpochKey) -> Result<(), Failure> {

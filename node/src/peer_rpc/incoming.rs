@@ -56,8 +56,8 @@ pub trait PeerServices: Send + Sync + 'static {
 
 /// Answers the calls and streams of peers.
 pub struct PeerRpcHandler {
-    /// The groups, set once they run. Until then, peers get `Unavailable` and try again.
-    pub groups: OnceLock<Arc<RaftGroups>>,
+    /// The replicas on this node.
+    pub groups: RaftGroups,
     /// The services, set once they run.
     pub services: OnceLock<Arc<dyn PeerServices>>,
     /// Checks each message before Raft sees it.
@@ -81,7 +81,7 @@ fn codec_failure(error: CodecError) -> Failure {
 /// One peer's way into one group.
 struct GroupEntrance {
     gate: Arc<MessageGate>,
-    groups: Arc<RaftGroups>,
+    groups: RaftGroups,
     group: Arc<RaftGroup>,
     from: NodeId,
 }
@@ -117,8 +117,7 @@ impl PeerRpcHandler {
         let id =
             target.group.as_ref().ok_or_else(|| invalid_failure(&"the request names no group"))?;
         let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
-        let groups = Arc::clone(self.groups.get().ok_or_else(missing)?);
-        let group = Arc::clone(groups.get(id).ok_or_else(missing)?);
+        let (groups, group) = (self.groups.clone(), self.groups.get(id).ok_or_else(missing)?);
         let cluster_id = self.statuses.read_hello(&from.node_id(), |hello, _| hello.cluster_id);
         self.gate.check_cluster(id, &from.node_id(), cluster_id.unwrap_or_default())?;
         Ok(GroupEntrance { gate: Arc::clone(&self.gate), groups, group, from: from.node_id() })

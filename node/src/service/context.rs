@@ -26,7 +26,7 @@ const LEASE_RETRY_DELAY: Duration = Duration::from_millis(500);
 pub struct TimeLimits {
     /// Consent of at most this age counts as fresh.
     pub consent_age_max: Duration,
-    /// Packs may be used for this long after the control group last confirmed them. Then STRICT holds.
+    /// A domain's law may be used for this long after it was last confirmed. Then STRICT holds.
     pub policy_lease: Duration,
     /// The limit for asking the leader, or for a replica to catch up, in a read.
     pub read_timeout: Duration,
@@ -86,13 +86,29 @@ impl ServiceContext {
         (self.clock)()
     }
 
-    /// Returns the law between a home and a location, as of now.
+    /// Returns the law between a home and a location, as this node last knew it. It tells whose users they are.
     pub(super) fn resolve_law(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
     ) -> Arc<ApplicableLaw> {
         self.policy.resolve(home, location, self.now())
+    }
+
+    /// Returns the law by which data may be stored. Under STRICT they would be lost for a cut that ends.
+    pub(super) fn require_law(
+        &self,
+        home: &Jurisdiction,
+        location: &Jurisdiction,
+    ) -> Result<Arc<ApplicableLaw>, Failure> {
+        let known = self.resolve_law(home, location);
+        self.require_policy_lease()?;
+        if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, (home, location))) {
+            return Ok(known);
+        }
+        let words =
+            "the law of the home or the location is another domain's, which does not answer";
+        Err(Failure::unavailable(words).with_retry_after(LEASE_RETRY_DELAY))
     }
 
     /// Checks that the packs are confirmed. Without a lease everything counts as STRICT, which knows no home and

@@ -1,6 +1,7 @@
 //! The items of the catalog: uploads, changes, reads and deletions.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
@@ -25,7 +26,7 @@ use tonic::{Request, Response, Streaming};
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
 use crate::catalog::{self, NO_SUCH_ITEM, read};
-use crate::cluster::{CommittedCommand, RaftGroup, RaftGroups};
+use crate::cluster::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
 
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";
@@ -129,11 +130,9 @@ impl Items for CatalogService {
 }
 
 impl CatalogService {
-    pub(super) fn catalog_group(&self) -> Result<&RaftGroup, Failure> {
+    pub(super) fn catalog_group(&self) -> Result<Arc<RaftGroup>, Failure> {
         let group = self.groups.get(&GroupId::Catalog(0));
-        group
-            .map(|group| &**group)
-            .ok_or_else(|| Failure::new(ErrorKind::Broken, "no catalog runs here"))
+        group.ok_or_else(|| Failure::new(ErrorKind::Broken, "no catalog runs here"))
     }
 
     pub(super) async fn change_catalog(
@@ -144,6 +143,16 @@ impl CatalogService {
         let at_ms = self.context.now().0;
         let command = CatalogCommand { format: catalog::FORMAT, at_ms, change: Some(change) };
         let group = self.catalog_group()?;
+        // A leader that is cut off would take the command, and leave its fate open for days.
+        if !group.is_healthy()
+            && group
+                .read_barrier(self.context.time_limits.read_timeout * 2)
+                .await
+                .is_err_and(|error| !matches!(error, GroupError::Behind { .. }))
+        {
+            let words = "the catalog has no majority: too few of its nodes in all domains answer, and nothing was changed";
+            return Err(Failure::unavailable(words).with_retry_after(Duration::from_secs(1)));
+        }
         let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
         let committed =
             group.propose(command.into(), self.context.time_limits.write_timeout * 2).await?;

@@ -8,64 +8,41 @@ use prost::Message as _;
 
 use super::UserAccess;
 use super::caller::VerifiedCaller;
-use crate::crypto::UserKey;
+use super::user::access::LocalUser;
 use crate::decision_log::{self, PendingRecord};
 use crate::users::read::read_decision_subjects;
 
 /// The user, the places and the name of what was decided.
 struct DecisionSubject<'a> {
     operation: &'a str,
-    row_key: Option<UserKey>,
+    /// Only the log at the user's home names the user.
+    user: Option<&'a LocalUser>,
     home: &'a Jurisdiction,
     location: &'a Jurisdiction,
 }
 
 impl UserAccess {
-    /// Only the log at the user's home names the user.
-    fn find_row_key(&self, caller: &VerifiedCaller, decision: &Decision) -> Option<UserKey> {
-        let at_home = decision.home_domain.as_ref() == Some(self.context.domain());
-        let (issuer, subject) = caller.user_identity().filter(|_| at_home)?;
-        Some(self.shards.user_key(issuer, subject))
-    }
-
     /// Logs the decision about a list. Also returns the `log_id` that the answer names.
     pub(super) fn log_list(
         &self,
-        caller: &VerifiedCaller,
+        (caller, user): (&VerifiedCaller, Option<&LocalUser>),
         facts: &RequestFacts,
         decision: &Decision,
         (nonce, label): ([u8; 8], &ListLabel),
     ) -> Result<(LogId, String), Failure> {
         let (key, label) = (&self.context.log_id_key, label.encode_to_vec());
         let id = key.derive_id(nonce, &label);
-        let (text, row_key) = (key.format_id(&id, &label), self.find_row_key(caller, decision));
+        let text = key.format_id(&id, &label);
         let (home, location) = (caller.home(), &caller.location);
-        let subject = DecisionSubject { operation: "recommend", row_key, home, location };
+        let subject = DecisionSubject { operation: "recommend", user, home, location };
         Ok((self.write_decision(subject, facts, decision, (id, label))?, text))
     }
 
-    /// Logs the decision about the caller's events.
-    pub(super) fn log_events(
-        &self,
-        caller: &VerifiedCaller,
-        facts: &RequestFacts,
-        decision: &Decision,
-    ) -> Result<(), Failure> {
-        let places = (caller.home(), &caller.location);
-        self.log_user_decision(
-            "events",
-            self.find_row_key(caller, decision),
-            places,
-            facts,
-            decision,
-        )
-    }
-
-    /// Logs a decision about a user who need not be the caller.
+    /// Logs a decision about a user's events.
     pub(super) fn log_user_decision(
         &self,
         operation: &str,
-        row_key: Option<UserKey>,
+        user: Option<&LocalUser>,
         (home, location): (&Jurisdiction, &Jurisdiction),
         facts: &RequestFacts,
         decision: &Decision,
@@ -73,13 +50,13 @@ impl UserAccess {
         let mut id = [0; 16];
         let drawn = self.context.entropy.fill(&mut id);
         drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
-        let subject = DecisionSubject { operation, row_key, home, location };
+        let subject = DecisionSubject { operation, user, home, location };
         self.write_decision(subject, facts, decision, (id, Vec::new())).map(drop)
     }
 
     fn write_decision(
         &self,
-        DecisionSubject { operation, row_key, home, location }: DecisionSubject<'_>,
+        DecisionSubject { operation, user, home, location }: DecisionSubject<'_>,
         facts: &RequestFacts,
         decision: &Decision,
         (id, label): ([u8; 16], Vec<u8>),
@@ -90,7 +67,7 @@ impl UserAccess {
             at_ms: self.context.now().0,
             log_id: log_id.id.to_vec(),
             operation: operation.to_owned(),
-            row_key: row_key.and_then(|key| self.find_subject(&key)).unwrap_or_default(),
+            row_key: user.and_then(find_subject).unwrap_or_default(),
             home: home.to_string(),
             location: location.to_string(),
             service: facts.service.to_string(),
@@ -115,12 +92,6 @@ impl UserAccess {
         Ok(log_id)
     }
 
-    /// A user whose key can't be read is still served by context, and the record names no user.
-    fn find_subject(&self, user: &UserKey) -> Option<Vec<u8>> {
-        let shard = self.shards.shard_of(user).ok()?;
-        Some(read_decision_subjects(shard.group.reader(), &shard.cipher, user).ok()?.current.into())
-    }
-
     /// Logs the explored items of an answer before the answer goes out. Only this log holds the probability of each
     /// explored item.
     pub(super) fn log_explored(
@@ -134,6 +105,11 @@ impl UserAccess {
         let record = explored_record(log_id, self.context.now().0, explored);
         self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })
     }
+}
+
+/// A user whose key can't be read is still served by context, and the record names no user.
+fn find_subject(LocalUser { key, shard }: &LocalUser) -> Option<Vec<u8>> {
+    Some(read_decision_subjects(shard.group.reader(), &shard.cipher, key).ok()?.current.into())
 }
 
 /// The id of a decision in the log.
@@ -156,6 +132,6 @@ fn explored_record(log_id: &LogId, at_ms: i64, explored: Vec<ExploredItem>) -> D
     }
 }
 
-fn decided_pack(pack: &bailiwick_core::policy::PackRef) -> DecidedPack {
+pub(super) fn decided_pack(pack: &bailiwick_core::policy::PackRef) -> DecidedPack {
     DecidedPack { pack: pack.pack.to_string(), version: pack.version, hash: pack.hash.to_string() }
 }

@@ -1,8 +1,10 @@
 //! The services that a node offers to routers and peers. A router is not trusted: each request is decided here again.
 
+mod audit;
 mod caller;
 mod cluster;
 mod context;
+mod desk;
 mod erasure;
 mod events;
 mod export;
@@ -21,6 +23,8 @@ mod server_keys;
 mod user;
 mod user_controls;
 
+pub use audit::AuditService;
+pub(crate) use audit::AuditStatus;
 pub use cluster::ClusterService;
 pub use context::{ServiceContext, TimeLimits};
 pub use erasure::ErasureService;
@@ -37,5 +41,6 @@ pub use recommend::RecommendService;
 pub use remote_domain::RemoteDomainClient;
 pub use user::access::UserAccess;
 pub use user::revision_tracker::RevisionTracker;
-pub use user::shards::{UserShard, UserShards};
 pub use user_controls::UserService;
+
+pub use crate::shards::{UserShard, UserShards};

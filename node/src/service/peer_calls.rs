@@ -12,10 +12,11 @@ use bailiwick_proto::peer::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use super::{ClusterService, ErasureService, LawService, UserService};
+use super::{AuditService, ClusterService, ErasureService, LawService, UserService};
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::peer_rpc::PeerServices;
+use crate::shards::answer_rows;
 
 fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
     M::decode(body).map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))
@@ -31,6 +32,7 @@ pub struct PeerCallHandler {
     pub(crate) users: Arc<UserService>,
     pub(crate) erasures: Arc<ErasureService>,
     pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) audit: Arc<AuditService>,
     pub(crate) law: Arc<LawService>,
     pub(crate) learning: Arc<FederatedLearning>,
     pub(crate) index_sync: Arc<IndexSync>,
@@ -71,6 +73,14 @@ impl PeerCallHandler {
                 let wanted: LedgerHead = decode_call(body)?;
                 Ok(RpcReply::exported(&self.law.rollout.wait_for_position(wanted.position).await))
             }
+            RpcMethod::DomainLaw => {
+                Ok(RpcReply::exported(&self.cluster.order.answer_law(&decode_call(body)?).await?))
+            }
+            RpcMethod::StatementNotice => {
+                let notice =
+                    self.cluster.order.answer_notice(&from.node_id(), decode_call(body)?).await?;
+                Ok(RpcReply::exported(&notice))
+            }
             RpcMethod::DecisionReplay => {
                 let request: ReplayRequest = decode_call(body)?;
                 self.law.replay_for_peer(from, &request).await
@@ -81,6 +91,9 @@ impl PeerCallHandler {
             RpcMethod::DecisionFiles => {
                 self.users.decisions.send_files(from, decode_call(body)?).await
             }
+            RpcMethod::ResidencySearch => {
+                self.audit.search_for_peer(from, decode_call(body)?).await
+            }
             RpcMethod::UserHandover => self.users.hand_over(from, decode_call(body)?).await,
             RpcMethod::UserHistory => self.users.send_history(from, decode_call(body)?).await,
             RpcMethod::FormerErasure => {
@@ -88,6 +101,10 @@ impl PeerCallHandler {
             }
             RpcMethod::VisitorInstructions => {
                 self.users.events.receive_instructions(decode_call(body)?).await
+            }
+            RpcMethod::GroupRows => {
+                let node = (&self.cluster.groups, self.cluster.control.view().cluster_id);
+                answer_rows(node, from, decode_call(body)?).await
             }
             RpcMethod::NodeStatus => Ok(RpcReply::exported(&self.cluster.local_status())),
             other => self

@@ -1,8 +1,10 @@
 //! Server keys at a node: it keeps each to the users of its domain, and mints their tokens.
 
-use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, mint_user_token, refuse_without_key};
+use bailiwick_auth::{
+    KeyMode, TokenScope, VerifiedToken, mint_domain_token, mint_user_token, refuse_without_key,
+};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::tokens_server::Tokens;
@@ -14,9 +16,9 @@ use super::user_controls::time_to_rfc3339;
 use super::{ServiceContext, UserService};
 
 impl ServiceContext {
-    fn adopt_server_keys(&self) {
+    pub(super) fn adopt_server_keys(&self) {
         let ledger = self.policy.read_ledger();
-        self.token_verifier.adopt_server_keys(ledger.position(), ledger.server_keys());
+        self.token_verifier.adopt_server_keys(ledger.fingerprint(), ledger.list_minters());
     }
 
     /// Verifies the token of a provider, or one that a server key has minted.
@@ -60,6 +62,16 @@ impl ServiceContext {
         Ok(token)
     }
 
+    /// Mints a token for a user of this domain, without a server key.
+    pub(super) fn mint_own_token(
+        &self,
+        user: (&Issuer, &Subject, &Jurisdiction),
+        scope: &str,
+    ) -> String {
+        let sign = |input: &str| self.signer.sign_token(input);
+        mint_domain_token(self.domain(), user, scope, self.now(), sign)
+    }
+
     pub(super) fn mint_token(&self, user: &VerifiedToken) -> String {
         let mut user = user.clone();
         user.scopes.retain(|scope| TokenScope::OF_USERS.contains(scope));
@@ -80,10 +92,16 @@ impl Tokens for UserService {
         }
         user.expires = UnixMillis((self.context.now().0 / 1000 + life_s.cast_signed()) * 1000);
         let view = self.control.view();
+        let home_edge =
+            view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone());
+        let (token, has_page) =
+            (self.context.mint_token(&user), user.has_scope(TokenScope::Person));
+        let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
         Ok(Response::new(v1::UserToken {
-            token: self.context.mint_token(&user),
+            data_page: home_edge.as_ref().filter(|_| has_page).map(to_page),
             expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
-            home_edge: view.domains.get(self.context.domain()).and_then(|own| own.edge_url.clone()),
+            token,
+            home_edge,
         }))
     }
 }

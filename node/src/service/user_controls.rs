@@ -1,4 +1,4 @@
-//! The user's own controls: consent, interests, export and erasure.
+//! The user's own controls: consent, interests, export, a fresh start and erasure.
 
 use std::sync::Arc;
 
@@ -7,6 +7,8 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{Expire, ExpireUser};
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
@@ -74,7 +76,7 @@ impl Person for UserService {
         request: Request<v1::ExportRequest>,
     ) -> RpcResult<v1::ExportResponse> {
         let (caller, request) = self.context.accept_for_method("Person/ExportLocal", request)?;
-        let user = self.users.locate_user(&caller)?;
+        let user = self.users.locate_user(&caller).await?;
         let mut export = self.export_user_data(&caller, &user, &request).await?;
         // Only home vouches for a consent.
         export.consent.iter_mut().for_each(|consent| consent.receipt = None);
@@ -93,7 +95,19 @@ impl Person for UserService {
 
     async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
         let (caller, _) = self.context.accept(request)?;
-        Ok(Response::new(self.erasures.erase_user(&caller).await?))
+        let user = self.users.require_stored_user(&caller).await?;
+        let is_known = self.is_known(&caller, &user).await?;
+        Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
+    }
+
+    async fn complain(&self, request: Request<v1::ComplaintRequest>) -> RpcResult<v1::Complaint> {
+        let (caller, request) = self.context.accept(request)?;
+        Ok(Response::new(self.file_complaint(&caller, request).await?))
+    }
+
+    async fn reset(&self, request: Request<v1::ResetRequest>) -> RpcResult<v1::ResetResponse> {
+        let (caller, _) = self.context.accept(request)?;
+        Ok(Response::new(self.reset_user(&caller).await?))
     }
 
     async fn get_erasure(&self, request: Request<v1::GetErasureRequest>) -> RpcResult<v1::Erasure> {
@@ -108,8 +122,8 @@ impl UserService {
         caller: &VerifiedCaller,
         request: v1::GetConsentRequest,
     ) -> Result<v1::Consent, Failure> {
-        let user = self.users.require_stored_user(caller).await?;
         self.revisions.wait_for(request.revision.as_deref()).await?;
+        let user = self.users.require_stored_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
         let record = user.shard.read_user(&user.key)?;
         let consent = self.context.open_local(&record)?.consent.clone();
@@ -129,7 +143,7 @@ impl UserService {
             change.toggle.map(UserAnswer::meaning),
         ];
         let user = match meanings.contains(&Some(AnswerMeaning::Permits)) {
-            true => self.users.require_local_user(caller)?,
+            true => self.users.require_local_user(caller).await?,
             false => self.users.require_stored_user(caller).await?,
         };
         let patch = ConsentPatch {
@@ -140,10 +154,11 @@ impl UserService {
             merged: None,
         };
         let reader = user.shard.group.reader();
-        let builder = &user.shard.builder;
+        let (builder, before) = (&user.shard.builder, self.users.read_known(&user).ok());
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
-        let (committed, applied) = self.users.propose_with_retry(user.shard, build).await?;
+        let (committed, applied) = self.users.propose_with_retry(&user.shard, build).await?;
         let consent = applied.consent.unwrap_or_default();
+        self.users.count_answers(caller, &before.unwrap_or_default().choices, &consent);
         // The receipt below is made here, so this replica must have the change.
         user.shard
             .group
@@ -156,12 +171,12 @@ impl UserService {
     pub(super) fn consent_to_proto(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         consent: &ConsentState,
         index: Option<u64>,
     ) -> v1::Consent {
         let group = &user.shard.group;
-        let index = index.unwrap_or_else(|| *group.reader().watch_applied_index().borrow());
+        let index = index.unwrap_or_else(|| group.reader().applied_index());
         let sensitive = match consent.sensitive {
             // `na` says that nothing sensitive is known. It is no choice of the user.
             SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
@@ -181,8 +196,8 @@ impl UserService {
         caller: &VerifiedCaller,
         request: v1::GetInterestsRequest,
     ) -> Result<v1::Interests, Failure> {
-        let user = self.users.require_local_user(caller)?;
         self.revisions.wait_for(request.revision.as_deref()).await?;
+        let user = self.users.require_local_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
         let record = user.shard.read_user(&user.key)?;
         let interests = self.context.open_local(&record)?.interests.clone();
@@ -195,7 +210,7 @@ impl UserService {
         request: &v1::PutInterestsRequest,
     ) -> Result<v1::Interests, Failure> {
         let set = validate::validate_interests(request)?;
-        let user = self.users.require_local_user(caller)?;
+        let user = self.users.require_local_user(caller).await?;
         let interests = DeclaredInterests {
             categories: set.categories.into_iter().collect(),
             creators: set.creators.into_iter().collect(),
@@ -205,16 +220,31 @@ impl UserService {
         let builder = &user.shard.builder;
         let when = || CommandTime { asked_at: caller.asked_at, proposed_at: self.context.now() };
         let build = || builder.put_interests(reader, &user.key, &interests, when());
-        let (committed, _) = self.users.propose_with_retry(user.shard, build).await?;
+        let (committed, _) = self.users.propose_with_retry(&user.shard, build).await?;
         self.users.note_token_of_change(caller, &user).await;
         let revision = self.revisions.mint(user.shard.group.id(), committed.log_index);
         Ok(interests_to_proto(interests, revision))
     }
 
+    /// Deletes what the user did and liked, in bounded steps as an expiry does.
+    async fn reset_user(&self, caller: &VerifiedCaller) -> Result<v1::ResetResponse, Failure> {
+        let (user, mut events) = (self.users.require_stored_user(caller).await?, 0);
+        let users = vec![ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() }];
+        let reset = Change::Expire(Expire { users, is_reset: true, ..Expire::default() });
+        loop {
+            let (index, outcome) = self.users.commit_plain(&user.shard, reset.clone()).await?;
+            events += outcome.accepted;
+            if !outcome.is_unfinished {
+                let revision = self.revisions.mint(user.shard.group.id(), index);
+                return Ok(v1::ResetResponse { events, revision });
+            }
+        }
+    }
+
     /// Signs a consent receipt for a node of another domain, which shows the user's own token.
     pub(super) async fn receipt_for_token(&self, token: &str) -> Result<String, Failure> {
         let caller = self.context.caller_from_token(token)?;
-        let user = self.users.require_local_user(&caller)?;
+        let user = self.users.require_local_user(&caller).await?;
         self.users.ensure_fresh(&user).await?;
         let record = user.shard.read_user(&user.key)?;
         let consent = self.context.open_local(&record)?.consent.clone();
@@ -230,7 +260,7 @@ impl UserService {
     ) -> Result<(), Failure> {
         let caller = self.context.caller_from_token(token)?;
         caller.require_scope(TokenScope::Events)?;
-        let user = self.users.require_local_user(&caller)?;
+        let user = self.users.require_local_user(&caller).await?;
         self.record_slice(&user, domain).await?;
         self.users.note_token_of_change(&caller, &user).await;
         Ok(())
@@ -239,13 +269,13 @@ impl UserService {
     /// Records that an erasure of the user must reach `domain`.
     pub(super) async fn record_slice(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         domain: &DomainId,
     ) -> Result<(), Failure> {
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
         let build = || builder.record_slice(reader, &user.key, domain, self.context.now());
-        self.users.propose_with_retry(user.shard, build).await.map(|_| ())
+        self.users.propose_with_retry(&user.shard, build).await.map(|_| ())
     }
 }
 

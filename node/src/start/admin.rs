@@ -37,18 +37,14 @@ pub(super) struct AdminServer {
 
 impl AdminServer {
     pub(super) fn new(core: &NodeCore) -> Self {
-        let (mut registry, cluster) =
-            (Registry::with_prefix("bailiwick"), Arc::clone(&core.services.cluster));
+        let cluster = Arc::clone(&core.services.cluster);
+        let metrics = NodeMetrics::new(Arc::clone(&core.components), Arc::clone(&cluster));
+        let mut registry = metrics.into_registry();
         registry.register(
             "log_sync_seconds",
             "The time of a sync of the log",
-            core.running.log.sync_seconds(),
+            core.running.host.log.sync_seconds(),
         );
-        registry.register_collector(Box::new(NodeMetrics::new(
-            Arc::clone(&core.components),
-            Arc::clone(&cluster),
-        )));
-        core.components.mesh.metrics().register(&mut registry);
         Self { cluster, registry: Arc::new(registry) }
     }
 

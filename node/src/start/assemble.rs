@@ -12,29 +12,33 @@ use super::error::StartError;
 use super::groups::{DerivedViews, RunningGroups, StartContext};
 use crate::backup::{BackupStore, BackupWriter};
 use crate::blobs::{BlobStore, BlobTransfer};
-use crate::cluster::{ClockMonitor, ControlClient, PeerStatuses, RaftGroup, RaftGroups};
+use crate::cluster::{
+    ClockMonitor, ControlClient, HolderPlanner, PeerStatuses, RaftGroup, RaftGroups,
+};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::consent_receipt::ReceiptSigner;
-use crate::crypto::{DomainSecret, EntropySource, SecretKey};
+use crate::crypto::{DomainSecret, SecretKey};
 use crate::decision_log::folder::DECISIONS_DIR;
 use crate::decision_log::{DecisionLog, LogIdKey};
+use crate::domain_order::{DomainOrder, LawLeases};
 use crate::environment::Environment;
 use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
-use crate::learning::{FederatedLearning, KeyOffers, UserShardReader};
+use crate::learning::{FederatedLearning, KeyOffers};
 use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
 use crate::recommend::{PageKey, PopularityCache};
 use crate::revision::RevisionKeys;
 use crate::service::{
-    CatalogService, ClusterService, DecisionFinder, ErasureService, EventService, ImportService,
-    LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker, ScanQueue,
-    ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess, UserService,
-    UserShard, UserShards,
+    AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,
+    ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,
+    ScanQueue, ServiceContext, SliceErasureQueue, TimeLimits, TrainingService, UserAccess,
+    UserService,
 };
+use crate::shards::{HolderClient, ShardParts, UserShards};
 use crate::upkeep::Upkeep;
 use crate::users::{CommandBuilder, ItemPopularity, RowCipher};
 
@@ -73,7 +77,7 @@ impl NodeComponents {
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
-            catalog_group: self.groups.get(&GroupId::Catalog(0)).cloned(),
+            catalog_group: self.groups.get(&GroupId::Catalog(0)),
             #[cfg(any(feature = "mutants", debug_assertions))]
             catalog: Arc::clone(&items),
         });
@@ -91,19 +95,17 @@ impl NodeComponents {
             decisions: self.build_decision_finder(config, offload),
             event_scans: ScanQueue::new(offload),
         });
+        let recommendations = Arc::new(self.build_recommend_service(config, &items, &events));
         NodeServices {
-            recommendations: Arc::new(RecommendService {
+            audit: Arc::new(AuditService {
                 context: context(),
-                users: users(),
-                revisions: revisions(),
-                control: Arc::clone(&self.control),
-                catalog: Arc::clone(&self.catalog),
-                items: Arc::clone(&items),
-                events: Arc::clone(&events),
-                page_key: self.page_key.clone(),
-                popularity_cache: PopularityCache::default(),
-                ranking: config.ranking,
+                parts: Arc::clone(self),
+                users: Arc::clone(&user_service),
+                recommendations: Arc::clone(&recommendations),
+                cluster: Arc::clone(&cluster),
+                scans: ScanQueue::new(offload),
             }),
+            recommendations,
             imports: Arc::new(ImportService {
                 events: Arc::clone(&events),
                 control: Arc::clone(&self.control),
@@ -124,6 +126,26 @@ impl NodeComponents {
         }
     }
 
+    fn build_recommend_service(
+        &self,
+        config: &NodeConfig,
+        items: &Arc<CatalogService>,
+        events: &Arc<EventService>,
+    ) -> RecommendService {
+        RecommendService {
+            context: Arc::clone(&self.context),
+            users: Arc::clone(&self.users),
+            revisions: Arc::clone(&self.revisions),
+            control: Arc::clone(&self.control),
+            catalog: Arc::clone(&self.catalog),
+            items: Arc::clone(items),
+            events: Arc::clone(events),
+            page_key: self.page_key.clone(),
+            popularity_cache: PopularityCache::default(),
+            ranking: config.ranking,
+        }
+    }
+
     fn build_erasure_service(&self) -> ErasureService {
         ErasureService {
             context: Arc::clone(&self.context),
@@ -134,6 +156,7 @@ impl NodeComponents {
             buffer: Arc::clone(&self.event_buffer),
             slice_erasures: SliceErasureQueue::default(),
             upkeep: Arc::clone(&self.machine.upkeep),
+            stays: Arc::clone(&self.machine.stays),
         }
     }
 
@@ -144,7 +167,7 @@ impl NodeComponents {
         backup: Option<BackupStore>,
     ) -> Upkeep {
         let (backup, log) =
-            (backup.zip(self.machine.config.storage.backup.clone()), || running.log.clone());
+            (backup.zip(self.machine.config.storage.backup.clone()), || running.host.log.clone());
         Upkeep {
             parts: Arc::clone(self),
             erasures: Arc::clone(erasures),
@@ -152,7 +175,7 @@ impl NodeComponents {
                 Arc::new(BackupWriter::new(Arc::clone(self), store, settings, log()))
             }),
             log: log(),
-            dir: running.store.data_dir().clone(),
+            dir: running.host.store.data_dir().clone(),
         }
     }
 
@@ -166,6 +189,7 @@ impl NodeComponents {
             mesh: Arc::clone(&self.mesh),
             control: Arc::clone(&self.control),
             dir: config.data_dir.join(DECISIONS_DIR),
+            sealed_lengths: Default::default(),
             scans: ScanQueue::new(offload),
         }
     }
@@ -182,7 +206,15 @@ impl NodeComponents {
             groups: self.groups.clone(),
             control: Arc::clone(&self.control),
             machine: Arc::clone(&self.machine),
+            order: Arc::clone(&self.order),
             has_stated_packs: false.into(),
+            planner: Arc::new(HolderPlanner {
+                mesh: Arc::clone(&self.mesh),
+                own: self.context.identity.node_id(),
+                users_groups: self.machine.config.users_groups,
+                absence_max: self.machine.config.cluster.absence_max,
+                started_at: self.machine.started_at,
+            }),
         }
     }
 
@@ -192,6 +224,7 @@ impl NodeComponents {
             mesh: Arc::clone(&self.mesh),
             control: Arc::clone(&self.control),
             client: Arc::clone(&self.control_client),
+            order: Arc::clone(&self.order),
             clock: self.new_clock_monitor(),
             first_seen: Default::default(),
             staff_turn: Default::default(),
@@ -236,23 +269,17 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         groups: &RaftGroups,
         exchange: &Arc<BlobTransfer>,
-        households: &[UserShard],
         law: &Arc<PolicyResolver>,
-        control_client: Arc<ControlClient>,
+        order: &Arc<DomainOrder>,
     ) -> Result<FederatedLearning, StartError> {
-        let rows = |household: &UserShard| UserShardReader {
-            reader: household.group.reader().clone(),
-            cipher: Arc::clone(&household.cipher),
-            popularity: Arc::clone(&household.popularity),
-        };
         Ok(FederatedLearning {
             node: self.identity.node_id(),
-            control_client,
+            order: Arc::clone(order),
             local_domain: LocalDomain::from_certificate(self.identity.domain.clone()),
             mesh: Arc::clone(&self.mesh),
             control: Arc::clone(&derived.control),
             groups: groups.clone(),
-            shard_readers: households.iter().map(rows).collect(),
+            shards: Arc::clone(&order.shards),
             policy: Arc::clone(law),
             catalog: Arc::clone(&derived.catalog),
             blob_transfer: Arc::clone(exchange),
@@ -278,7 +305,7 @@ impl StartContext<'_> {
     ) -> Result<NodeComponents, StartError> {
         let domain = self.identity.domain.clone();
         let unknown = || StartError::UnknownDomain(domain.to_string());
-        let group = groups.get(&GroupId::Control).cloned().ok_or_else(unknown)?;
+        let group = groups.get(&GroupId::Control).ok_or_else(unknown)?;
         let context =
             Arc::new(self.build_context(&derived, Arc::clone(&group), verifier, &keys)?);
         let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&self.signer) });
@@ -286,18 +313,19 @@ impl StartContext<'_> {
         let offload = self.environment.offload;
         let event_buffer =
             Arc::new(EventBuffer::open(&buffer_dir, BufferBounds::default(), offload)?);
-        let shards = build_user_shards(&derived.users, groups, &self.environment.entropy);
+        let revisions = RevisionKeys::new(keys.cluster_key, domain.clone(), &keys.domain_secret);
+        let shards =
+            Arc::new(self.build_shards(keys.domain_secret, &derived, groups, &peer_statuses));
         let blobs = self.build_blob_transfer(&derived);
         let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs)?);
-        let (policy, client) = (&context.policy, Arc::clone(&control_client));
+        let order = Arc::new(self.build_order(&derived, &context, &shards, &control_client));
         let learning =
-            Arc::new(self.build_learning(&derived, groups, &blobs, &shards, policy, client)?);
-        let revisions = RevisionKeys::new(keys.cluster_key, domain.clone(), &keys.domain_secret);
+            Arc::new(self.build_learning(&derived, groups, &blobs, &context.policy, &order)?);
         let revisions =
-            RevisionTracker::new(revisions, groups.clone(), Arc::clone(&derived.control));
+            RevisionTracker::new(revisions, Arc::clone(&shards), Arc::clone(&derived.control));
         let users = UserAccess::new(
             Arc::clone(&context),
-            UserShards::new(keys.domain_secret, shards),
+            shards,
             RemoteDomainClient::new(Arc::clone(&self.mesh), Arc::clone(&derived.control)),
             self.machine.trust.clone(),
             ReceiptSigner::new(domain, keys.receipt_seed)?,
@@ -309,6 +337,7 @@ impl StartContext<'_> {
             groups: groups.clone(),
             control: derived.control,
             control_client,
+            order,
             refusals: derived.refusals,
             catalog: derived.catalog,
             users: Arc::new(users),
@@ -321,6 +350,53 @@ impl StartContext<'_> {
         })
     }
 
+    fn build_order(
+        &self,
+        derived: &DerivedViews,
+        context: &ServiceContext,
+        shards: &Arc<UserShards>,
+        client: &Arc<ControlClient>,
+    ) -> DomainOrder {
+        DomainOrder {
+            node: self.identity.node_id(),
+            local_domain: LocalDomain::from_certificate(self.identity.domain.clone()),
+            leases: Arc::clone(&context.policy.leases),
+            shards: Arc::clone(shards),
+            control: Arc::clone(&derived.control),
+            client: Arc::clone(client),
+            mesh: Arc::clone(&self.mesh),
+            clock: Arc::clone(&context.clock),
+            cursor: Default::default(),
+            asked_at: Default::default(),
+            listed_at: Default::default(),
+        }
+    }
+
+    fn build_shards(
+        &self,
+        secret: DomainSecret,
+        derived: &DerivedViews,
+        groups: &RaftGroups,
+        statuses: &Arc<PeerStatuses>,
+    ) -> UserShards {
+        let build_parts = |(cipher, popularity): (Arc<RowCipher>, Arc<ItemPopularity>)| {
+            let holders = HolderClient {
+                group: cipher.group().clone(),
+                groups: groups.clone(),
+                mesh: Arc::clone(&self.mesh),
+                statuses: Arc::clone(statuses),
+                control: Arc::clone(&derived.control),
+                last_holder: Default::default(),
+                seen_index: 0.into(),
+            };
+            let entropy = Box::new(Arc::clone(&self.environment.entropy));
+            let builder = CommandBuilder::with_entropy(Arc::clone(&cipher), entropy).into();
+            ShardParts { cipher, builder, popularity, holders: holders.into() }
+        };
+        let parts = derived.users.iter().cloned().map(build_parts).collect();
+        UserShards { secret, groups: groups.clone(), parts }
+    }
+
     fn build_context(
         &self,
         derived: &DerivedViews,
@@ -331,8 +407,9 @@ impl StartContext<'_> {
         let domain = &self.identity.domain;
         let time_limits = TimeLimits::default();
         let control = Arc::clone(&derived.control);
-        let policy = PolicyResolver::new(control, control_group, time_limits.policy_lease);
         let Environment { clock, entropy, offload, .. } = self.environment.clone();
+        let leases = LawLeases::new(control_group, time_limits.policy_lease, Arc::clone(&clock));
+        let policy = PolicyResolver::new(control, domain.clone(), Arc::new(leases));
         let decisions_dir = self.config.data_dir.join(DECISIONS_DIR);
         Ok(ServiceContext {
             identity: self.identity.clone(),
@@ -348,19 +425,4 @@ impl StartContext<'_> {
             entropy,
         })
     }
-}
-
-fn build_user_shards(
-    views: &[(Arc<RowCipher>, Arc<ItemPopularity>)],
-    groups: &RaftGroups,
-    entropy: &Arc<dyn EntropySource>,
-) -> Vec<UserShard> {
-    let build_shard = |(cipher, popularity): &(Arc<RowCipher>, Arc<ItemPopularity>)| {
-        let group = groups.get(cipher.group()).cloned()?;
-        let entropy = Box::new(Arc::clone(entropy));
-        let builder = CommandBuilder::with_entropy(Arc::clone(cipher), entropy);
-        let (cipher, popularity) = (Arc::clone(cipher), Arc::clone(popularity));
-        Some(UserShard { group, builder, cipher, popularity })
-    };
-    views.iter().filter_map(build_shard).collect()
 }

@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::peer::Hello;
-use bailiwick_raft::store::machine::StateReader;
+
 use bailiwick_raft::types::RaftId;
 
 use super::groups::{DerivedViews, StartContext};
-use crate::cluster::{HelloBuilder, PeerStatuses};
+use crate::cluster::{HelloBuilder, PeerStatuses, RaftGroups};
 use crate::control::ControlState;
 use crate::crypto::KeyRing as _;
 use crate::peer_rpc::PeerRpcHandler;
@@ -19,7 +19,7 @@ impl StartContext<'_> {
     pub(super) fn build_hello(
         &self,
         raft_id: RaftId,
-        readers: Vec<(String, StateReader)>,
+        groups: RaftGroups,
         control: Arc<ControlState>,
     ) -> HelloBuilder {
         let (addresses, clock) = (self.addresses.clone(), Arc::clone(&self.environment.clock));
@@ -28,16 +28,17 @@ impl StartContext<'_> {
         Arc::new(move |peer| {
             let view = control.view();
             let begun =
-                readers.iter().filter(|(_, reader)| reader.applied_state().last_applied.is_some());
+                groups.iter().filter(|group| group.reader().applied_state().last_applied.is_some());
+            let begun = begun.map(|group| group.id().to_string());
             let for_all = Hello {
                 format: 1,
                 raft_id,
                 peer_address: addresses.peers.to_string(),
                 edge_address: addresses.edge.to_string(),
-                groups: begun.map(|(id, _)| id.clone()).collect(),
+                groups: begun.chain(machine.stays.list_left_groups()).collect(),
                 clock_ms: clock().0,
                 cluster_version: log_version.number(),
-                ledger: Some(view.ledger.head()),
+                ledger: Some(view.shared_ledger.head()),
                 cluster_id: view.cluster_id,
                 holds_upgrade: machine.upgrade.is_held(),
                 retired_ids: view.ledger.retired_ids(peer).collect(),
@@ -51,7 +52,10 @@ impl StartContext<'_> {
             if peer.domain != domain {
                 return for_all;
             }
+            let (stays, served_groups) = machine.stays.describe_stays(&groups);
             Hello {
+                stays,
+                served_groups,
                 epoch_checks: machine.key_ring.check_values(),
                 epoch_in_use: machine.key_ring.current_epoch(),
                 setting_hashes: machine.setting_hashes.clone(),
@@ -64,13 +68,14 @@ impl StartContext<'_> {
     pub(super) fn build_rpc_handler(
         &self,
         derived: &DerivedViews,
+        groups: &RaftGroups,
         statuses: &Arc<PeerStatuses>,
         hello_builder: HelloBuilder,
     ) -> Arc<PeerRpcHandler> {
         let (recorded, mesh) = (Arc::clone(statuses), Arc::clone(&self.mesh));
         let (clock, control) = (Arc::clone(&self.environment.clock), Arc::clone(&derived.control));
         Arc::new(PeerRpcHandler {
-            groups: OnceLock::new(),
+            groups: groups.clone(),
             services: OnceLock::new(),
             gate: Arc::clone(&derived.gate),
             hello_builder,

@@ -10,9 +10,11 @@ mod edge;
 mod error;
 mod failure;
 mod greeting;
-pub(crate) mod groups;
+mod groups;
+mod moves;
 mod pack_files;
 mod registration;
+pub(crate) mod replicas;
 mod routes;
 mod tasks;
 
@@ -160,6 +162,7 @@ impl NodeCore {
             users: Arc::clone(&services.users),
             erasures: Arc::clone(&services.erasures),
             cluster: Arc::clone(&services.cluster),
+            audit: Arc::clone(&services.audit),
             law: Arc::clone(&services.law),
             learning: Arc::clone(&components.learning),
             index_sync: Arc::clone(&components.index_sync),
@@ -205,8 +208,8 @@ impl NodeCore {
             let _ = tokio::time::timeout(grace / 4, backup.copy_all(BackupRound::Last)).await;
         }
         let view = self.components.control.view();
-        let handovers =
-            self.groups().iter().map(|group| group.hand_over(|heir| !view.should_rest(heir)));
+        let groups = Vec::from_iter(self.groups().iter());
+        let handovers = groups.iter().map(|group| group.hand_over(|heir| !view.should_rest(heir)));
         let _ = tokio::time::timeout(grace / 4, join_all(Vec::from_iter(handovers))).await;
         self.running.stop(grace / 4).await;
         self.components.mesh.shutdown(grace / 4).await;
@@ -289,11 +292,17 @@ impl Node {
         self.admin_address
     }
 
+    /// Hands the counts for the regulator's report to the domain. That needs a quorum, so nodes that stop together do it first.
+    pub async fn hand_in_counts(&self, grace: Duration) {
+        let _ = tokio::time::timeout(grace, self.core.services.audit.flush_census()).await;
+    }
+
     /// Stops within about `grace`, in order, and says what it is doing.
     pub async fn stop(self, grace: Duration) {
         let name = self.core.components.context.identity.name.clone();
         tracing::info!(node = %name, "stopping: no new requests");
         self.services.shutdown(grace / 4).await;
+        self.hand_in_counts(grace / 8).await;
         self.core.stop(grace * 3 / 4).await;
         tracing::info!(node = %name, "stopped");
     }

@@ -3,19 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::grpc::PeerInfo;
+use bailiwick_net::metrics::NetMetrics;
 use bailiwick_net::trace::continue_trace;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::edge::node_server::NodeServer;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1::audit_server::AuditServer;
 use bailiwick_proto::v1::cluster_server::ClusterServer;
+use bailiwick_proto::v1::desk_server::DeskServer;
 use bailiwick_proto::v1::events_server::EventsServer;
 use bailiwick_proto::v1::imports_server::ImportsServer;
 use bailiwick_proto::v1::items_server::ItemsServer;
@@ -29,6 +33,7 @@ use bailiwick_proto::v1::rows_server::RowsServer;
 use bailiwick_proto::v1::tokens_server::TokensServer;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
+use http_body_util::BodyExt as _;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
@@ -36,13 +41,14 @@ use tracing::Instrument as _;
 
 use crate::operations::OperatorService;
 use crate::service::{
-    CatalogService, ClusterService, ErasureService, EventService, ImportService, LawService,
-    MESSAGE_BYTES_MAX, RecommendService, TrainingService, UserService,
+    AuditService, CatalogService, ClusterService, ErasureService, EventService, ImportService,
+    LawService, MESSAGE_BYTES_MAX, RecommendService, TrainingService, UserService,
 };
 
 /// Bytes before each message of a gRPC body: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
+const PERSONAL_SERVICES: [&str; 2] = ["/bailiwick.v1.Person/", "/bailiwick.v1.Desk/"];
 const WARM_UP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The services of a node.
@@ -63,6 +69,8 @@ pub struct NodeServices {
     pub cluster: Arc<ClusterService>,
     /// The calls of operators and of joining machines.
     pub operator: Arc<OperatorService>,
+    /// The checks of auditors.
+    pub audit: Arc<AuditService>,
     /// Changes of the law.
     pub law: Arc<LawService>,
     /// Training runs and models.
@@ -90,6 +98,8 @@ impl NodeServices {
             .add_service(server!(TokensServer, self.users))
             .add_service(server!(ImportsServer, self.imports))
             .add_service(server!(PersonServer, self.users))
+            .add_service(server!(DeskServer, self.users))
+            .add_service(server!(AuditServer, self.audit))
             .add_service(server!(ItemsServer, self.items))
             .add_service(server!(RowsServer, self.items))
             .add_service(server!(ClusterServer, self.cluster))
@@ -113,6 +123,7 @@ impl NodeServices {
                 }
                 cluster.context.token_verifier.fetch_missing_key(request.headers()).await;
                 let span = continue_trace(request.headers(), method_name(request.uri().path()));
+                let request = watch_markers(cluster.mesh.metrics(), request);
                 translate_call(request, next).instrument(span).await
             }
         });
@@ -125,11 +136,25 @@ impl NodeServices {
     }
 }
 
-/// Refuses a user's own controls to a router of another domain. It sees the tokens of travelers.
+/// Shows a call to the watch of a residency audit, if one is under way.
+fn watch_markers(net: Arc<NetMetrics>, request: Request) -> Request {
+    if !net.received_markers.is_watching() {
+        return request;
+    }
+    request.headers().values().for_each(|value| net.received_markers.observe(value.as_bytes()));
+    request.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            frame.data_ref().into_iter().for_each(|data| net.received_markers.observe(data));
+            frame
+        }))
+    })
+}
+
+/// Refuses the desk and a user's own controls to a router of another domain. It sees the tokens of travelers.
 async fn check_router(own: DomainId, request: Request, next: Next) -> Response {
     let caller = request.extensions().get::<PeerInfo>();
     if caller.is_some_and(|caller| caller.identity.domain != own)
-        && request.uri().path().starts_with("/bailiwick.v1.Person/")
+        && PERSONAL_SERVICES.iter().any(|service| request.uri().path().starts_with(service))
     {
         let words = "only a router of this domain may pass this call on";
         return Status::from(Failure::new(ErrorKind::Refused, words)).into_http();

@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::NodeId;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::types::GroupMember;
 use futures::FutureExt as _;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::Fatal;
+
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::NodeCore;
 use super::groups::AdvertisedAddresses;
+use super::moves::GroupMover;
 use super::registration::NodeRegistration;
 use crate::cluster::{
-    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop, run_pulse,
+    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop,
 };
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
@@ -68,11 +68,11 @@ impl NodeCore {
         self.start_upkeep_tasks();
         tasks.spawn_cancellable("register", registration.run(self, addresses));
         tasks.spawn_cancellable("law", Arc::clone(&services.law.rollout).run());
-        let (policy, domain) = (Arc::clone(&parts.context.policy), parts.context.domain().clone());
+        tasks.spawn_cancellable("leases", Arc::clone(&parts.order).maintain_leases());
+        tasks.spawn_cancellable("statements", Arc::clone(&parts.order).maintain_control());
         tasks.spawn_cancellable(
             "ledger",
-            policy.compare_ledgers(
-                domain,
+            Arc::clone(&parts.context.policy).compare_ledgers(
                 Arc::clone(&parts.peer_statuses),
                 Arc::clone(&parts.context.clock),
             ),
@@ -92,32 +92,37 @@ impl NodeCore {
     }
 
     fn start_group_tasks(&self, config: &NodeConfig, seeds: Arc<SeedList>) {
-        let Self { components: parts, running, tasks, .. } = self;
+        let Self { components: parts, services, running, tasks } = self;
         let own = GroupMember::new(parts.context.identity.to_node_location(), running.log_version);
         let (permit, statuses) =
             (config.cluster.founding_permit.clone(), || Arc::clone(&parts.peer_statuses));
+        let is_first_stay =
+            |group: &Arc<RaftGroup>| parts.machine.stays.last_stay(group.id()).number == 0;
+        let groups = running.groups.iter().filter(is_first_stay).collect();
         tasks.spawn_cancellable(
             "founding",
-            found_groups(running.groups.clone(), own.clone(), permit, seeds, statuses()),
+            found_groups(groups, own.clone(), permit, seeds, statuses()),
         );
         let keeper = Arc::new(MembershipKeeper {
             control: Arc::clone(&parts.control),
             statuses: statuses(),
+            groups: running.groups.clone(),
             own,
             upgrade: Arc::clone(&parts.machine.upgrade),
-            absence_max: config.cluster.absence_max,
-            started_at: parts.machine.started_at,
+            planner: Arc::clone(&services.cluster.planner),
+            clock: Arc::clone(&running.host.clock_monitor),
         });
-        for group in running.groups.iter() {
-            let (id, group) = (group.id(), || Arc::clone(group));
-            tasks.spawn_cancellable(format!("members of {id}"), Arc::clone(&keeper).run(group()));
-            tasks
-                .spawn_cancellable(format!("pulse of {id}"), run_pulse(group(), keeper.started_at));
-            tasks.spawn_cancellable(
-                format!("watch {id}"),
-                escalate_raft_failure(group(), tasks.clone()),
-            );
-        }
+        let mover = GroupMover {
+            host: Arc::clone(&running.host),
+            parts: Arc::clone(parts),
+            cluster: Arc::clone(&services.cluster),
+            keeper,
+            backup: services.operator.upkeep.backup.clone(),
+            hello_builder: Arc::clone(&running.hello_builder),
+            tasks: tasks.clone(),
+        };
+        running.groups.iter().for_each(|group| mover.start_tasks(&group));
+        tasks.spawn_cancellable("moves", mover.run());
     }
 
     fn start_upkeep_tasks(&self) {
@@ -131,14 +136,12 @@ impl NodeCore {
         tasks.spawn_cancellable("expiry", upkeep().maintain_expiry());
         tasks.spawn_cancellable("rewrite", upkeep().maintain_files());
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
+        let users = Arc::clone(&services.users);
+        tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
+        tasks.spawn_cancellable("census", Arc::clone(&services.audit).maintain_census());
+        tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());
         if let Some(backup) = &upkeep().backup {
             tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain(None));
-            for group in parts.groups.iter() {
-                tasks.spawn_cancellable(
-                    format!("backup of {}", group.id()),
-                    Arc::clone(backup).maintain(Some(Arc::clone(group))),
-                );
-            }
         }
         let Some(certificates) = parts.machine.certificates.clone() else { return };
         tasks.spawn_cancellable("certificates", certificates.maintain());
@@ -146,26 +149,6 @@ impl NodeCore {
         tasks.spawn_cancellable("key files", follow_key_files(machine()));
         tasks.spawn_cancellable("vault", machine().check_vault());
         tasks.spawn_cancellable("names", machine().check_names(Arc::clone(&parts.control)));
-    }
-}
-
-/// A storage error or a panic in Raft ends the process: restarting in place would go on from a state
-/// that is not known.
-async fn escalate_raft_failure(group: Arc<RaftGroup>, tasks: TaskSupervisor) {
-    let mut metrics = group.raft().metrics();
-    loop {
-        match metrics.borrow_watched().running_state.clone() {
-            Ok(()) => {}
-            // Stopped in order, by this node.
-            Err(Fatal::Stopped) => return,
-            Err(fatal) => {
-                tasks.report_fatal_error(&format!("group {}", group.id()), fatal.to_string());
-                return;
-            }
-        }
-        if metrics.changed().await.is_err() {
-            return;
-        }
     }
 }
 

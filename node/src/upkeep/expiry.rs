@@ -16,8 +16,10 @@ use tokio::time::{Instant, sleep};
 use super::{SCAN_GAP_MS_MAX, Upkeep, broken, count_trace_days, find_clock_jump};
 use crate::crypto::UserKey;
 use crate::service::UserShard;
-use crate::users::read::{ScannedUser, UserScan, list_expired_rows, read_last_scan};
-use crate::users::{CommandOutcome, RetentionLimits, StoredRequestFacts};
+use crate::users::read::{
+    DueData, RowReader, ScannedUser, UserScan, list_expired_rows, read_last_scan,
+};
+use crate::users::{CommandOutcome, RetentionLimits, RowCipher, StoredRequestFacts, UserReadError};
 
 const SCANNED_USERS_PER_STEP: usize = 1024;
 const USERS_PER_COMMAND: usize = 64;
@@ -98,14 +100,14 @@ impl Upkeep {
     /// A [`Failure`] that says what to do. What was deleted so far stays so.
     pub async fn expire(self: &Arc<Self>, order: ScanOrder) -> Result<u64, Failure> {
         let mut expired = 0;
-        for (number, shard) in self.parts.users.shards().iter().enumerate() {
+        for shard in &self.parts.users.shards().list() {
             let group = &shard.group;
             if !group.is_leader() || group.reader().log_version() < LogVersion::TENTH {
                 self.status().unreadable_users.lock().remove(group.id());
                 continue;
             }
-            if let Some(days) =
-                find_clock_jump(group, self.now()).filter(|_| order != ScanOrder::NowByThisClock)
+            if let Some(days) = find_clock_jump(group.reader(), self.now())
+                .filter(|_| order != ScanOrder::NowByThisClock)
             {
                 return Err(Failure::new(
                     ErrorKind::Stale,
@@ -117,7 +119,7 @@ impl Upkeep {
             }
             let last = read_last_scan(group.reader())?.map(|last| UnixMillis(last.ended_ms));
             if order != ScanOrder::IfDue || self.is_due(last) {
-                expired += self.scan_group(shard, number, order).await?;
+                expired += self.scan_group(shard, order).await?;
             }
         }
         let unreadable: u64 = self.status().unreadable_users.lock().values().sum();
@@ -131,7 +133,6 @@ impl Upkeep {
     async fn scan_group(
         self: &Arc<Self>,
         shard: &UserShard,
-        number: usize,
         order: ScanOrder,
     ) -> Result<u64, Failure> {
         let (mut after, mut expired, mut unreadable) = (None, 0, 0);
@@ -144,8 +145,9 @@ impl Upkeep {
         let now = if is_held { UnixMillis(0) } else { began_at };
         loop {
             let began = Instant::now();
+            let scanned = shard.clone();
             let step =
-                self.run_blocking(move |upkeep| upkeep.scan_users(number, after, now)).await?;
+                self.run_blocking(move |upkeep| upkeep.scan_users(&scanned, after, now)).await?;
             if order == ScanOrder::IfDue {
                 sleep(began.elapsed() * REST_FACTOR).await;
             }
@@ -169,6 +171,7 @@ impl Upkeep {
         let limits = Expire {
             traces_before_ms: now.0
                 - i64::from(count_trace_days(&context.policy, context.domain(), now)) * DAY_MS,
+            heads_before_ms: now.0,
             counters_before_ms: RetentionRules::new(self, now).fallback.events_before_ms,
             ..Expire::default()
         };
@@ -194,12 +197,10 @@ impl Upkeep {
 
     fn scan_users(
         &self,
-        number: usize,
+        shard: &UserShard,
         after: Option<UserKey>,
         now: UnixMillis,
     ) -> Result<ScanStep, Failure> {
-        let shard =
-            self.parts.users.shards().iter().nth(number).ok_or_else(|| broken("no such group"))?;
         // Without a lease every place has the default times, which may be too short. So it is checked on both sides.
         self.parts.context.require_policy_lease()?;
         let (mut rules, mut due) = (RetentionRules::new(self, now), Vec::new());
@@ -226,7 +227,9 @@ impl Upkeep {
         let (command, mut sum) =
             (self.parts.context.open_local(&command)?, CommandOutcome::default());
         loop {
-            let committed = shard.group.propose_locally(command.clone(), COMMAND_TIMEOUT).await?;
+            let group =
+                shard.group.replica().ok_or_else(|| Failure::unavailable("the group has moved"))?;
+            let committed = group.propose_locally(command.clone(), COMMAND_TIMEOUT).await?;
             let outcome = CommandOutcome::decode(&committed.outcome)?;
             (sum.accepted, sum.damaged) =
                 (sum.accepted + outcome.accepted, sum.damaged + outcome.damaged);
@@ -241,39 +244,44 @@ impl Upkeep {
     /// # Errors
     /// A [`Failure`] if the packs are not confirmed, or the store fails.
     pub async fn count_due(self: &Arc<Self>) -> Result<String, Failure> {
-        self.run_blocking(|upkeep| {
-            upkeep.parts.context.require_policy_lease()?;
-            let (mut rules, mut sums, mut about) =
-                (RetentionRules::new(upkeep, upkeep.now()), [0.0; 2], "");
-            let mut count = |user: ScannedUser<'_>| {
-                let limits = rules.find_limits(user.facts.as_ref());
-                user.count_due(limits)
+        let (mut sums, mut about) = ([0.0; 2], "");
+        for UserShard { group, cipher, .. } in self.parts.users.shards().list() {
+            let sample = |reader| {
+                let cipher = Arc::clone(&cipher);
+                self.run_blocking(move |upkeep| upkeep.sample_due(&reader, &cipher))
             };
-            for shard in upkeep.parts.users.shards().iter() {
-                let mut scan = UserScan::new(shard.group.reader(), &shard.cipher, None);
-                let users = std::iter::from_fn(|| scan.read_next(&mut count).transpose());
-                let users =
-                    users.take(SAMPLED_USERS_MAX).collect::<Result<Vec<_>, _>>().map_err(broken)?;
-                // Keys are spread evenly, so the last one tells the share that was read.
-                let last = users
-                    .get(SAMPLED_USERS_MAX - 1)
-                    .and_then(|(user, _)| user.as_bytes().first_chunk());
-                let scale =
-                    last.map_or(1.0, |first| u64::MAX as f64 / u64::from_be_bytes(*first) as f64);
-                about = if last.is_some() { "about " } else { about };
-                for (_, due) in users {
-                    sums = [
-                        sums[0] + due.events as f64 * scale,
-                        sums[1] + due.profiles as f64 * scale,
-                    ];
-                }
+            let users = group.scan(sample).await?;
+            // Keys are spread evenly, so the last one tells the share that was read.
+            let last = users
+                .get(SAMPLED_USERS_MAX - 1)
+                .and_then(|(user, _)| user.as_bytes().first_chunk());
+            let scale =
+                last.map_or(1.0, |first| u64::MAX as f64 / u64::from_be_bytes(*first) as f64);
+            about = if last.is_some() { "about " } else { about };
+            for (_, due) in users {
+                sums = [sums[0] + due.events as f64 * scale, sums[1] + due.profiles as f64 * scale];
             }
-            Ok(format!(
-                "Past their time are {about}{:.0} events and {:.0} unused profiles.",
-                sums[0], sums[1]
-            ))
-        })
-        .await
+        }
+        Ok(format!(
+            "Past their time are {about}{:.0} events and {:.0} unused profiles.",
+            sums[0], sums[1]
+        ))
+    }
+
+    fn sample_due(
+        &self,
+        reader: &RowReader,
+        cipher: &RowCipher,
+    ) -> Result<Vec<(UserKey, DueData)>, Failure> {
+        self.parts.context.require_policy_lease()?;
+        let (mut rules, mut scan) =
+            (RetentionRules::new(self, self.now()), UserScan::new(reader, cipher, None));
+        let mut count = |user: ScannedUser<'_>| {
+            let limits = rules.find_limits(user.facts.as_ref());
+            user.count_due(limits)
+        };
+        let users = std::iter::from_fn(|| scan.read_next(&mut count).transpose());
+        Ok(users.take(SAMPLED_USERS_MAX).collect::<Result<_, _>>().map_err(UserReadError::from)?)
     }
 }
 

@@ -28,11 +28,11 @@ pub(crate) use self::rewrite::take_snapshot;
 pub(crate) use self::status::BackupState;
 pub use self::status::UpkeepStatus;
 use crate::backup::BackupWriter;
-use crate::cluster::RaftGroup;
+
 use crate::components::NodeComponents;
 use crate::policy::PolicyResolver;
 use crate::service::ErasureService;
-use crate::users::read::{list_erasures, read_last_scan};
+use crate::users::read::{RowReader, list_erasures, read_last_scan};
 
 /// The longest pause between two looks at what is due.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -57,8 +57,8 @@ pub(crate) fn count_trace_days(policy: &PolicyResolver, domain: &DomainId, now: 
 }
 
 /// Returns the days since a users group's last scan, if they are too many to trust the clock.
-pub(crate) fn find_clock_jump(group: &RaftGroup, now: UnixMillis) -> Option<i64> {
-    let gap_ms = now.0 - read_last_scan(group.reader()).ok()??.ended_ms;
+pub(crate) fn find_clock_jump(group: &RowReader, now: UnixMillis) -> Option<i64> {
+    let gap_ms = now.0 - read_last_scan(group).ok()??.ended_ms;
     (gap_ms > SCAN_GAP_MS_MAX).then_some(gap_ms / DAY_MS)
 }
 
@@ -130,10 +130,12 @@ impl Upkeep {
     /// The leader of each group counts, so the nodes' numbers add up.
     async fn count_late_erasures(self: &Arc<Self>) {
         let mut late = 0;
-        for shard in self.parts.users.shards().iter().filter(|shard| shard.group.is_leader()) {
+        for shard in
+            self.parts.users.shards().list().into_iter().filter(|shard| shard.group.is_leader())
+        {
             let reader = shard.group.reader().clone();
             let erasures = self.run_blocking(move |_| Ok(list_erasures(&reader)?)).await;
-            late += self.erasures.count_late(shard, erasures.unwrap_or_default()).await;
+            late += self.erasures.count_late(&shard, erasures.unwrap_or_default()).await;
         }
         self.status().late_erasures.store(late as u64, Ordering::Relaxed);
         let words = format!(

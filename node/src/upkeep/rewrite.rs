@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
@@ -14,13 +14,15 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::CleanMark;
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::log_reserve::LogReserve;
+use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
 use super::{Upkeep, broken, find_clock_jump};
 use crate::cluster::RaftGroup;
 use crate::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
-use crate::users::read::read_last_scan;
+use crate::shards::UserShard;
+use crate::users::read::{RowReader, read_last_scan};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,7 +61,7 @@ pub(crate) async fn take_snapshot(group: &RaftGroup) -> Result<Option<u64>, Fail
             )));
         }
         machine.permit_snapshot();
-        group.raft().trigger().snapshot().await.map_err(broken)?;
+        group.raft().trigger().snapshot().await.map_err(Failure::unavailable)?;
         let waiting = group.raft().wait(Some(Duration::from_secs(1)));
         let _ =
             waiting.metrics(|now| now.snapshot.map(|id| id.index) != before, "a snapshot").await;
@@ -87,37 +89,61 @@ impl Upkeep {
     /// # Errors
     /// A [`Failure`] that says what to do. The old files then stay.
     pub async fn rewrite(self: &Arc<Self>, pace: RewritePace) -> Result<(), Failure> {
-        let (groups, began) = (&self.parts.groups, self.now());
-        self.run_blocking(|upkeep| upkeep.expire_decisions()).await?;
-        for group in groups.users_groups() {
-            group.read_barrier(BARRIER_TIMEOUT).await?;
-        }
-        let mut indexes = BTreeMap::new();
+        let (began, expiry) = (self.now(), self.find_log_expiry().await);
+        let dir = self.dir.path().join(DECISIONS_DIR);
+        self.run_blocking(move |_| {
+            expiry.map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(broken)
+        })
+        .await?;
+        let shards = self.parts.users.shards().list();
+        let barriers = join_all(Vec::from_iter(
+            shards.iter().map(|it| it.group.read_barrier(BARRIER_TIMEOUT)),
+        ))
+        .await;
+        let mut mark = CleanMark { began_ms: began.0, ..CleanMark::default() };
+        let groups = {
+            let (book, _turn) =
+                (&self.parts.machine.stays, self.parts.machine.stays.change_lock.lock().await);
+            for (UserShard { group, .. }, barrier) in shards.into_iter().zip(barriers) {
+                let (name, stay) = (group.id().to_string(), book.last_stay(group.id()));
+                // A group without quorum on other nodes must not hold up the erasures of all others.
+                if barrier.is_err() && stay.has_ended {
+                    continue;
+                }
+                barrier?;
+                // Of a group that has left, only the segments of the log still hold something.
+                mark.indexes
+                    .extend(stay.has_ended.then(|| (name.clone(), group.reader().applied_index())));
+                mark.stays.insert(name, stay.number);
+            }
+            Vec::from_iter(self.parts.groups.iter())
+        };
         // The groups share the log. So that little is left to copy, those without users get a snapshot too.
-        for group in groups.iter() {
-            indexes
+        for group in &groups {
+            mark.indexes
                 .extend(take_snapshot(group).await?.map(|index| (group.id().to_string(), index)));
         }
+        let groups = Vec::from_iter(groups.into_iter().map(|group| Arc::downgrade(&group)));
         if pace == RewritePace::Daily {
             sleep(self.status().purge_pause()).await;
         }
         if let Some(backup) = &self.backup {
-            backup.copy_before_purge(self.find_log_expiry()).await?;
+            backup.copy_before_purge(expiry).await?;
         }
-        self.rewrite_log(&indexes).await?;
+        self.rewrite_log(&groups, &mark.indexes).await?;
         let buffer = &self.parts.event_buffer;
         wait_until("buffered events", || {
             buffer.oldest_received_at().is_none_or(|oldest| oldest > began)
         })
         .await?;
         if pace == RewritePace::Now {
-            wait_until("the lists", || self.parts.learning.hurry_lists(&indexes)).await?;
+            wait_until("the lists", || self.parts.learning.hurry_lists(&mark.indexes)).await?;
         }
-        let mark = CleanMark { began_ms: began.0, ended_ms: self.now().0, indexes };
+        mark.ended_ms = self.now().0;
         self.run_blocking(move |upkeep| {
             let is_clean = upkeep.remove_leftovers(pace)?;
-            let indexes = if is_clean { mark.indexes } else { BTreeMap::new() };
-            upkeep.status().store_clean_mark(CleanMark { indexes, ..mark }).map_err(broken)
+            mark.indexes.retain(|_, _| is_clean);
+            upkeep.status().store_clean_mark(mark).map_err(broken)
         })
         .await?;
         if pace == RewritePace::Now {
@@ -127,13 +153,23 @@ impl Upkeep {
         Ok(())
     }
 
-    async fn rewrite_log(&self, indexes: &BTreeMap<String, u64>) -> Result<(), Failure> {
-        for group in self.parts.groups.iter() {
+    async fn rewrite_log(
+        &self,
+        groups: &[Weak<RaftGroup>],
+        indexes: &BTreeMap<String, u64>,
+    ) -> Result<(), Failure> {
+        for group in groups.iter().filter_map(Weak::upgrade) {
             let name = group.id().to_string();
             let Some(&index) = indexes.get(&name) else { continue };
-            group.raft().trigger().purge_log(index).await.map_err(broken)?;
+            let _ = group.raft().trigger().purge_log(index).await;
+            let has_left =
+                || self.parts.groups.get(group.id()).is_none_or(|now| !Arc::ptr_eq(&now, &group));
             let is_purged = || {
-                self.log.last_purged(&name).is_ok_and(|last| last.map(|at| at.index) >= Some(index))
+                has_left()
+                    || self
+                        .log
+                        .last_purged(&name)
+                        .is_ok_and(|last| last.map(|at| at.index) >= Some(index))
             };
             wait_until(&format!("a follower of {name}"), is_purged).await?;
         }
@@ -147,7 +183,10 @@ impl Upkeep {
                 needed >> 20
             )));
         }
+        // The entries of a group that is just leaving must not be carried into the new segments.
+        let turn = machine.stays.change_lock.lock().await;
         self.log.begin_rewrite().map_err(broken)?;
+        drop(turn);
         wait_until("the log", || !self.log.is_rewriting()).await
     }
 
@@ -157,7 +196,7 @@ impl Upkeep {
             group.reader().applied_state().membership.membership().nodes().count()
         };
         // The damaged files of a domain's only node may be the last copy of its users.
-        let has_copies = self.parts.groups.users_groups().all(|group| count_members(group) > 1);
+        let has_copies = self.parts.groups.users_groups().all(|group| count_members(&group) > 1);
         let is_due = |path: &PathBuf| {
             let age = path.metadata().map_or(0, |file| system_clock().0 / 1000 - file.ctime());
             pace == RewritePace::Now || age > LEFTOVER_SECONDS_MAX
@@ -176,22 +215,17 @@ impl Upkeep {
     }
 
     /// Returns the time by which decisions expire. `None` until a scan has vouched for the clock.
-    fn find_log_expiry(&self) -> Option<LogExpiry> {
+    async fn find_log_expiry(&self) -> Option<LogExpiry> {
         let (context, now) = (&self.parts.context, self.now());
-        let is_scanned = |group: &Arc<RaftGroup>| {
-            read_last_scan(group.reader())
-                .is_ok_and(|last| last.is_some_and(|last| last.holds_until_ms <= now.0))
-                && find_clock_jump(group, now).is_none()
+        let is_scanned = |group: &RowReader| {
+            let has_ended = read_last_scan(group)?.is_some_and(|last| last.holds_until_ms <= now.0);
+            Ok::<_, Failure>(has_ended && find_clock_jump(group, now).is_none())
         };
+        for shard in self.parts.users.shards().list() {
+            shard.group.read(is_scanned).await.ok().filter(|is_so| *is_so)?;
+        }
         let log_days_max =
             context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now);
-        let is_trusted = self.parts.groups.users_groups().all(is_scanned)
-            && context.require_policy_lease().is_ok();
-        is_trusted.then_some(LogExpiry { now, log_days_max })
-    }
-
-    fn expire_decisions(&self) -> Result<(), Failure> {
-        let dir = self.dir.path().join(DECISIONS_DIR);
-        self.find_log_expiry().map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(broken)
+        context.require_policy_lease().is_ok().then_some(LogExpiry { now, log_days_max })
     }
 }

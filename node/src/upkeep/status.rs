@@ -13,6 +13,7 @@ use bailiwick_raft::store::checked_file::{read_checked, write_checked};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
 
 /// A rewrite waits this share of its period before it purges the log. Followers have the entries by then.
@@ -67,9 +68,14 @@ impl UpkeepStatus {
 
     /// Stores the result of a rewrite. One that ends late takes nothing back.
     pub(super) fn store_clean_mark(&self, mut mark: CleanMark) -> Result<(), StoreError> {
-        for (group, known) in &self.clean.lock().indexes {
-            let index = mark.indexes.entry(group.clone()).or_default();
-            *index = *known.max(index);
+        let known = self.clean.lock().clone();
+        for (group, index) in &known.indexes {
+            let stay = known.stays.get(group).copied().unwrap_or_default();
+            let (new_stay, new_index) = (
+                mark.stays.entry(group.clone()).or_default(),
+                mark.indexes.entry(group.clone()).or_default(),
+            );
+            (*new_stay, *new_index) = (stay, *index).max((*new_stay, *new_index));
         }
         write_checked(&self.clean_file, &mark.encode_to_vec())?;
         *self.clean.lock() = mark;
@@ -77,8 +83,10 @@ impl UpkeepStatus {
     }
 
     /// Returns the log index up to which no file of this node holds what the group has deleted.
-    pub(crate) fn clean_index(&self, group: &GroupId) -> u64 {
-        self.clean.lock().indexes.get(&group.to_string()).copied().unwrap_or_default()
+    pub(crate) fn clean_index(&self, group: &GroupId, stay: u32) -> u64 {
+        let (mark, group) = (self.clean.lock(), group.to_string());
+        let is_same_stay = mark.stays.get(&group).copied().unwrap_or_default() == stay;
+        mark.indexes.get(&group).copied().filter(|_| is_same_stay).unwrap_or_default()
     }
 
     /// Returns the time at which the last finished rewrite began.
@@ -129,12 +137,9 @@ impl UpkeepStatus {
         Some(first_later.unwrap_or(self.next_rewrite_end(now)).plus_ms(i64::from(days) * DAY_MS))
     }
 
-    /// Returns the time up to which the backup has all of these groups.
-    pub(crate) fn last_backup<'a>(
-        &self,
-        groups: impl Iterator<Item = &'a GroupId>,
-    ) -> Option<UnixMillis> {
-        let backups = self.backups.lock();
-        groups.map(|group| backups.get(group)?.written_at).min().flatten()
+    /// Returns the time up to which the backup has all groups that this node serves.
+    pub(crate) fn last_backup(&self, groups: &RaftGroups) -> Option<UnixMillis> {
+        let (groups, backups) = (groups.iter_served(), self.backups.lock());
+        groups.map(|group| backups.get(group.id())?.written_at).min().flatten()
     }
 }

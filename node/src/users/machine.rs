@@ -79,7 +79,7 @@ impl StateMachine for UsersMachine {
     fn on_applied(&self, change: StateChange<'_>, _: u64) -> Result<(), StoreError> {
         match change {
             StateChange::Batch(rows) => self.popularity.apply_changes(rows),
-            StateChange::FullReload(reader) => self.popularity.reload(reader),
+            StateChange::FullReload(reader) => self.popularity.reload(&reader.clone().into()),
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ pub use commands::builder::{
 pub use last_word::{AnswerMeaning, BEFORE_ANY_CHOICE, KnownUser, UserAnswer, UserClaim};
 pub use machine::UsersMachine;
 pub use popular::{ItemPopularity, release_popular_items};
+pub(crate) use popular::{release_shared_counts, share_counts};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
@@ -39,3 +40,4 @@ pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
 pub use rows::tally::StoredTally;
+pub(crate) use rows::tally::census_to_row;

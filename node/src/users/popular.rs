@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::peer::PopularCount;
 use bailiwick_proto::store::CounterRow;
-use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::read::RowReader;
 use super::rows::counters::decayed;
 use super::rows::row_cipher::decode_row;
 use super::rows::schema::{UsersRowKind, counter_key_to_item};
@@ -19,6 +20,8 @@ use crate::crypto::DEFAULT_TENANT;
 const ROWS_PER_PAGE: usize = 4096;
 /// The most popular items that are released.
 const RELEASED_ITEMS_MAX: usize = 1000;
+/// The most popular items whose sums are shared. Each decision then applies its own `k_min`.
+const SHARED_ITEMS_MAX: usize = 10_000;
 
 /// Returns the items that at least `k_min` users of these groups took, heaviest first. Each user is in one group only,
 /// so the groups' counts add up.
@@ -27,22 +30,49 @@ pub fn release_popular_items<'a>(
     groups: impl Iterator<Item = &'a ItemPopularity>,
     k_min: u32,
 ) -> Vec<(ItemId, f64)> {
+    let sums = add_counters(groups, k_min, RELEASED_ITEMS_MAX).into_iter();
+    sums.map(|(item, _, weight)| (item, weight)).collect()
+}
+
+/// Returns the sums that a domain's builder of lists gives to the nodes that lack some of the groups.
+pub(crate) fn share_counts<'a>(
+    groups: impl Iterator<Item = &'a ItemPopularity>,
+) -> Vec<PopularCount> {
+    let sums = add_counters(groups, 1, SHARED_ITEMS_MAX).into_iter();
+    sums.map(|(item, users, weight)| PopularCount { item: item.to_string(), users, weight })
+        .collect()
+}
+
+/// Does for shared sums what [`release_popular_items`] does for groups.
+pub(crate) fn release_shared_counts(counts: &[PopularCount], k_min: u32) -> Vec<(ItemId, f64)> {
+    let released = counts.iter().filter(|count| count.users >= k_min.into());
+    let released = released.filter_map(|count| Some((count.item.parse().ok()?, count.weight)));
+    released.take(RELEASED_ITEMS_MAX).collect()
+}
+
+/// Returns the `most` heaviest items that have `k_min` users, each with its users and its weight.
+fn add_counters<'a>(
+    groups: impl Iterator<Item = &'a ItemPopularity>,
+    k_min: u32,
+    most: usize,
+) -> Vec<(ItemId, u64, f64)> {
     let groups: Vec<_> = groups.map(|group| group.ranking.read()).collect();
     // Some group has at least its even share of an item's users.
     let share = k_min.div_ceil(u32::try_from(groups.len()).unwrap_or(u32::MAX).max(1));
-    let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * RELEASED_ITEMS_MAX));
+    let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * most));
     let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
     let add_up = |item: &ItemId| {
         let counters = groups.iter().filter_map(|group| group.counters.get(item));
         let users: u64 = counters.clone().map(|counter| u64::from(counter.user_count)).sum();
         let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
-        (users >= k_min.into()).then(|| (item.clone(), weight))
+        (users >= k_min.into()).then(|| (item.clone(), users, weight))
     };
     let named = BTreeSet::from_iter(named.map(|(item, _)| item));
-    let mut released: Vec<(ItemId, f64)> = named.into_iter().filter_map(add_up).collect();
+    let mut released: Vec<(ItemId, u64, f64)> = named.into_iter().filter_map(add_up).collect();
     // Of equally popular items, the alphabet prefers none.
-    released.sort_by_cached_key(|(item, weight)| (Reverse(weight.to_bits()), item.stable_hash()));
-    released.truncate(RELEASED_ITEMS_MAX);
+    released
+        .sort_by_cached_key(|(item, _, weight)| (Reverse(weight.to_bits()), item.stable_hash()));
+    released.truncate(most);
     released
 }
 
@@ -152,8 +182,19 @@ impl ItemPopularity {
         }
     }
 
+    pub(crate) fn from_rows(reader: &RowReader) -> Self {
+        let counters = Self::default();
+        counters.reload(reader);
+        counters
+    }
+
+    /// Forgets the counters of a group that has left this node.
+    pub(crate) fn clear(&self) {
+        *self.ranking.write() = PopularityRanking::default();
+    }
+
     /// Rebuilds the counters from the stored rows.
-    pub(super) fn reload(&self, reader: &StateReader) {
+    pub(super) fn reload(&self, reader: &RowReader) {
         let mut ranking = PopularityRanking::default();
         let prefix = UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[]);
         let mut after: Option<Bytes> = None;

@@ -1,8 +1,12 @@
-//! Functions that read a user's rows from the local replica. Their results are pinned to the domain.
+//! Functions that read a user's rows of one group. Their results are pinned to the domain.
 
+mod cases;
 mod counts;
+mod domain_order;
 mod erasures;
 mod event_pages;
+mod log_heads;
+mod row_reader;
 mod scan;
 mod tallies;
 
@@ -11,22 +15,26 @@ use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, FactsRow, InterestsRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
+    self, BlocksRow, FactsRow, InterestsRow, KeyRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
     TombstoneRow, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::reader::StateReader;
 use bytes::Bytes;
 
+pub use self::cases::{StoredCase, read_cases, read_complaints};
 pub use self::counts::{GroupCount, GroupCounts, read_counts};
+pub(crate) use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
     ErasureCounts, ErasureProgress, are_marks_expired, count_erased_since, list_erasures,
     read_erasure, read_refused_index,
 };
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
+pub use self::log_heads::read_log_heads;
+pub use self::row_reader::RowReader;
+pub(crate) use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
-pub use self::tallies::read_tallies;
+pub use self::tallies::{read_census, read_tallies};
 use super::KnownUser;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
@@ -148,7 +156,7 @@ pub struct TrainingProfile {
 /// # Errors
 /// [`UserReadError`]. A failed read is not taken for missing data.
 pub fn read_training_profile(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
@@ -168,7 +176,7 @@ pub struct DecisionSubjects {
 /// # Errors
 /// [`UserReadError`].
 pub fn read_decision_subjects(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<DecisionSubjects, UserReadError> {
@@ -188,7 +196,7 @@ pub fn read_decision_subjects(
 /// # Errors
 /// [`UserReadError`].
 pub fn read_unlinked_at(
-    reader: &StateReader,
+    reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<UnixMillis>, UserReadError> {
     Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.erased_ms)))
@@ -199,7 +207,7 @@ pub fn read_unlinked_at(
 /// # Errors
 /// [`UserReadError`].
 pub fn read_known_user(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
@@ -221,7 +229,7 @@ pub fn read_known_user(
 /// # Errors
 /// [`UserReadError`].
 pub fn read_erased_at(
-    reader: &StateReader,
+    reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<UnixMillis>, UserReadError> {
     let wished_ms = read_tombstone(reader, user)?.and_then(|row| row.wished_ms);
@@ -229,18 +237,26 @@ pub fn read_erased_at(
 }
 
 fn read_tombstone(
-    reader: &StateReader,
+    reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<TombstoneRow>, UserReadError> {
     Ok(reader.get(&tombstone_key(user))?.map(|row| decode_row(&row)).transpose()?)
+}
+
+/// Returns whether the group has rows of the user.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?.is_some())
 }
 
 /// Returns whether the group has rows of the user, or a tombstone.
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn has_traces(reader: &StateReader, user: &UserKey) -> Result<bool, UserReadError> {
-    Ok(read_wrapped_key(reader, user)?.is_some() || reader.get(&tombstone_key(user))?.is_some())
+pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(has_rows(reader, user)? || reader.get(&tombstone_key(user))?.is_some())
 }
 
 /// Reads a user's rows. Returns `None` if the group has no user under that key.
@@ -248,7 +264,7 @@ pub fn has_traces(reader: &StateReader, user: &UserKey) -> Result<bool, UserRead
 /// # Errors
 /// [`UserReadError`]. A failed read is not taken for missing data.
 pub fn read_user(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<Option<Pinned<UserRecord>>, UserReadError> {
@@ -267,6 +283,21 @@ pub fn read_user(
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
 }
 
+/// Reads, without opening them, the rows that a request needs before its first command. So one call fetches them all.
+pub(crate) fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
+    use UsersRowKind as Kind;
+    let _ = read_salt(reader);
+    let Some(user) = user else { return };
+    let get = |kind: Kind| reader.get(&kind.user_row_key(DEFAULT_TENANT, user));
+    // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
+    let [_, key_row, ..] = [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices].map(get);
+    let has_no_head = |row: Bytes| decode_row(&row).is_ok_and(|row: KeyRow| row.head.is_none());
+    if key_row.is_ok_and(|row| row.is_some_and(has_no_head)) {
+        let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
+    }
+    let _ = scan_all(reader, &Kind::Blocks.user_row_key(DEFAULT_TENANT, user));
+}
+
 /// The users that were merged with one user.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MergedUsers {
@@ -281,7 +312,7 @@ pub struct MergedUsers {
 /// # Errors
 /// [`UserReadError`].
 pub fn read_merged_users(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<MergedUsers, UserReadError> {
@@ -297,7 +328,7 @@ pub fn read_merged_users(
 
 /// Reads the user's wrapped data key, if there is one.
 pub(super) fn read_wrapped_key(
-    reader: &StateReader,
+    reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<WrappedKey>, UserReadError> {
     let row = reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?;
@@ -306,7 +337,7 @@ pub(super) fn read_wrapped_key(
 
 /// Reads the record of the user's last erasure.
 pub(super) fn read_erasure_record(
-    reader: &StateReader,
+    reader: &RowReader,
     cipher: &RowCipher,
     user: &UserKey,
     now: UnixMillis,
@@ -315,11 +346,19 @@ pub(super) fn read_erasure_record(
 }
 
 /// Reads all rows under a prefix.
-fn scan_all(reader: &StateReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+fn scan_all(reader: &RowReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+    scan_after(reader, prefix, None)
+}
+
+fn scan_after(
+    reader: &RowReader,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
     let mut found: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
-        let after = found.last().map(|(key, _)| key.clone());
-        let page = reader.scan_prefix(prefix, after.as_deref(), ROWS_PER_PAGE)?;
+        let after = found.last().map(|(key, _)| &**key).or(after);
+        let page = reader.scan_prefix(prefix, after, ROWS_PER_PAGE)?;
         let last_page = page.len() < ROWS_PER_PAGE;
         found.extend(page.into_iter().map(|row| (row.key, row.value)));
         if last_page {
@@ -329,14 +368,14 @@ fn scan_all(reader: &StateReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, 
 }
 
 /// Reads the newest day with a salt, and its wrapped salt.
-pub(super) fn read_salt(reader: &StateReader) -> Result<Option<SaltRow>, UserReadError> {
+pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
     let row = reader.get(&UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]))?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)
 }
 
 /// The rows of one user, with the key that opens them.
 struct UserRows<'a> {
-    reader: &'a StateReader,
+    reader: &'a RowReader,
     cipher: &'a RowCipher,
     person: UserKey,
     key: DataKey,
@@ -346,7 +385,7 @@ struct UserRows<'a> {
 
 impl<'a> UserRows<'a> {
     fn open(
-        reader: &'a StateReader,
+        reader: &'a RowReader,
         cipher: &'a RowCipher,
         user: &UserKey,
     ) -> Result<Option<Self>, UserReadError> {
@@ -355,7 +394,7 @@ impl<'a> UserRows<'a> {
     }
 
     fn from_key_row(
-        reader: &'a StateReader,
+        reader: &'a RowReader,
         cipher: &'a RowCipher,
         user: &UserKey,
         row: &[u8],

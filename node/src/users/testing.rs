@@ -8,7 +8,6 @@ use bailiwick_raft::store::group::{AppliedUpdate, GroupStore};
 use bailiwick_raft::store::machine::{
     CommandPosition, KeyValue, StateChange, StateMachine as _, StateView,
 };
-use bailiwick_raft::store::reader::StateReader;
 use bailiwick_raft::store::{DataDir, StateStore, StoreError, StoreOptions};
 use bailiwick_raft::types::{LogId, LogVersion};
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use super::{
     UserEvent, UserRecord, UsersMachine, read,
 };
 use crate::crypto::{DEFAULT_TENANT, DomainSecret, KekRing, SecretKey, UserKey};
+use crate::users::read::RowReader;
 
 /// The time at which the tests take place: the start of day 20,000.
 pub(crate) const NOW: UnixMillis = UnixMillis(20_000 * 86_400_000);
@@ -97,8 +97,8 @@ impl UsersReplica {
         }
     }
 
-    pub(crate) fn reader(&self) -> StateReader {
-        self.group.reader()
+    pub(crate) fn reader(&self) -> RowReader {
+        self.group.reader().into()
     }
 
     /// Applies the command as the next entry of the log. Returns the encoded outcome.

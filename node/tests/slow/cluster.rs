@@ -32,7 +32,7 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
     let replica_at = |name| world.components(name).groups.get(&GroupId::Catalog(0)).unwrap();
     let metrics_of = |group: &RaftGroup| group.raft().metrics().borrow_watched().clone();
     let is_voter = |name: &&'static str| {
-        let metrics = metrics_of(replica_at(name));
+        let metrics = metrics_of(&replica_at(name));
         let configs = metrics.committed_membership_config.membership().get_joint_config();
         metrics.vote.committed
             && matches!(&configs[..], [ids] if ids.len() == 3 && ids.contains(&metrics.id))
@@ -41,7 +41,7 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
     let mut voters = Vec::from_iter(world.alive().filter(is_voter).map(replica_at));
     voters.iter().for_each(|group| group.raft().runtime_config().elect(false));
     voters.sort_by_key(|group| !group.is_leader());
-    let (leader, follower, before) = (voters[0], voters[1], metrics_of(voters[0]));
+    let (leader, follower, before) = (&*voters[0], &*voters[1], metrics_of(&voters[0]));
     let delay = Duration::from_millis(100);
     world.net.set_faults(LinkFaults {
         delay_min: delay,
@@ -54,7 +54,7 @@ async fn a_lost_attempt_to_take_the_lead_leaves_no_group_without_leader() {
         until("the entry is sent", || metrics_of(leader).last_log_index > before.last_log_index)
             .await;
         follower.take_lead(before.vote).await;
-        let leads_anew = |group: &&Arc<RaftGroup>| {
+        let leads_anew = |group: &Arc<RaftGroup>| {
             group.is_leader() && metrics_of(group).current_term > before.current_term
         };
         until("the group has a leader again", || voters.iter().any(leads_anew)).await;

@@ -105,10 +105,10 @@ impl Life<'_> {
         }
     }
 
-    async fn find_rows(&self, domain: &str) -> (UserKey, &UserShard, LocalDomain) {
+    async fn find_rows(&self, domain: &str) -> (UserKey, UserShard, LocalDomain) {
         let shards = self.world.components(TestCluster::of_domain(domain)).users.shards();
         let key = shards.user_key(&ISSUER.parse().unwrap(), &self.name.parse().unwrap());
-        let shard = shards.shard_of(&key).unwrap();
+        let shard = shards.shard_of(&key);
         shard.group.read_barrier(Duration::from_secs(60)).await.unwrap();
         (key, shard, LocalDomain::from_certificate(domain.parse().unwrap()))
     }

@@ -142,14 +142,27 @@ async fn a_run_outlives_its_coordinator() {
     }
     let coordinator = world.coordinator().unwrap();
     world.kill(coordinator).await;
-    let fewest = fewest_done(&world).await;
+    // The model crosses a border only while the lease on the lost domain's law lasts.
+    let (any, killed_at, mut fewest) = (world.alive().next().unwrap(), Instant::now(), u32::MAX);
+    until("the run ends, or the lease soon does", || {
+        let run = world.run(any).unwrap();
+        fewest = fewest.min(run.done);
+        run.phase() != LearningPhase::Running || killed_at.elapsed() > Duration::from_secs(40)
+    })
+    .await;
+    if world.run(any).unwrap().phase() == LearningPhase::Running {
+        world.revive(coordinator).await;
+        fewest = fewest.min(fewest_done(&world).await);
+    }
     assert!(fewest >= named, "it went back to {fewest}, though {named} were written down");
     let ended = world.until_served("a model all the same", |s| s.active.is_some()).await;
     let run = ended.run.unwrap();
     assert_eq!((run.phase.as_str(), run.done), ("done", 1000));
     assert!(run.attempts > 1, "{run:?}");
     assert!(ended.active.unwrap().people >= 40);
-    world.revive(coordinator).await;
+    if world.alive().all(|name| name != coordinator) {
+        world.revive(coordinator).await;
+    }
     world.until_served("the model, where it was missed", |s| s.active.is_some()).await;
     world.stop().await;
 }

@@ -9,6 +9,8 @@
     reason = "a test fails by panicking, and prints what it measured"
 )]
 
+mod alone;
+mod audit;
 mod cluster;
 mod last_word;
 mod learning;

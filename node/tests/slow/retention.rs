@@ -8,7 +8,9 @@ use bailiwick_core::time::{DAY, DAY_MS};
 use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_node::upkeep::{RewritePace, ScanOrder};
 use bailiwick_proto::v1;
+use bailiwick_proto::v1::audit_server::Audit as _;
 use bailiwick_proto::v1::person_server::Person as _;
+use bailiwick_proto::v1::reports_server::Reports as _;
 
 use crate::world::{TestCluster, request};
 
@@ -32,16 +34,26 @@ async fn export(
 }
 
 /// Moves the clocks, and renews the leases that end with that.
-async fn pass_days(world: &TestCluster, days: u32) {
+pub async fn pass_days(world: &TestCluster, days: u32) {
     world.pass(days * DAY);
     for name in world.alive() {
         let control = world.components(name).groups.get(&GroupId::Control).unwrap();
         control.read_barrier(Duration::from_secs(60)).await.unwrap();
+        world.components(name).order.renew_leases().await;
     }
 }
 
 fn items(day: u32, count: u32) -> Vec<String> {
     (0..count).map(|number| format!("item-{day:03}-{number}")).collect()
+}
+
+/// Counts and heads reach the group on timers, or when staff ask. Left to the timers, the sizes would follow the machine's speed.
+async fn hand_in_counts(world: &TestCluster) {
+    let staff = |scope| world.caller("audrey", "US-CA", scope);
+    let (events, audit) = (&world.services(NODE).events, &world.services(NODE).audit);
+    events.get(request(staff("reports:read"), Default::default())).await.unwrap();
+    audit.report(request(staff("audit:read"), Default::default())).await.unwrap();
+    audit.verify(request(staff("audit:read"), Default::default())).await.unwrap();
 }
 
 /// One customer comes daily, and each day brings a visitor who never returns.
@@ -64,6 +76,7 @@ async fn after_500_days_the_disk_has_leveled_off_and_a_refusal_still_holds() {
         pass_days(&world, 1).await;
         services.operator.upkeep.expire(ScanOrder::Now).await.unwrap();
         if day % 20 == 0 {
+            hand_in_counts(&world).await;
             services.operator.upkeep.rewrite(RewritePace::Now).await.unwrap();
             let folders = ["snapshots/users-us-0", "decisions", ""];
             sizes.push(folders.map(|name| count_bytes(&world.data_dir(NODE).join(name))));

@@ -17,8 +17,10 @@ impl StaffView {
             "csrfToken": login.csrf_token,
             "isDev": login.dev_site.is_some(),
         });
+        let waiting = status.drafts.iter().filter(|draft| draft.state == "submitted").count();
         let content = html! {
             #session data-session=(session) {
+                @if waiting > 0 { a.waiting href="/console/drafts" { "Drafts that wait for approval: " (waiting) } }
                 span { b { (login.name) } " · domain " b { (status.domain) } }
                 a #signer href="/console/keys" { "Your key" }
                 @if let Some(site) = &login.dev_site { a href={ (site) "/staff" } { "Switch person" } }

@@ -2,8 +2,10 @@
 //!
 //! The pages only show. A form with `data-sign` names an action; the browser's script builds the statement and signs it.
 
+mod audit;
 mod change;
 mod cluster;
+mod desk;
 mod entrance;
 mod frame;
 mod law;
@@ -14,14 +16,17 @@ mod tests;
 mod text;
 mod view;
 
+pub use audit::{render_audit, render_audit_file};
 pub use change::draft::render_draft;
 pub use change::drafts::render_drafts;
 pub use change::editor::{render_check, render_editor};
 pub use change::effect::render_effect;
 pub use change::keys::render_keys;
 pub use change::log::render_log;
+pub use change::rule_form::render_new_rule;
 pub use change::suspensions::render_suspensions;
 pub use cluster::render_cluster;
+pub use desk::{describe_user, render_certificate, render_desk, render_user};
 pub use entrance::{render_login, render_staff_choice};
 pub use law::pack::render_pack;
 pub use law::places::render_places;

@@ -25,9 +25,17 @@ pub(super) fn render_variant(variant: AlgorithmVariant) -> Markup {
     html! { span.variant data-shade=(shade) title=(variant) { (words) } }
 }
 
+/// Renders a variant by its code. Any other text stays as it is.
+pub(super) fn render_named_variant(code: &str) -> Markup {
+    code.parse().map_or_else(|_| html! { (code) }, render_variant)
+}
+
 pub(super) fn render_step(step: Option<&v1::PolicyStep>) -> Markup {
     html! { @if let Some(step) = step { small { (step.person) ", " (format_time(&step.at)) } } }
 }
+
+pub(super) const NO_LEGAL_ADVICE: &str =
+    "The packs are a reading of the law, and no legal advice. Have counsel confirm them.";
 
 /// Renders a table that scrolls sideways on a narrow screen.
 pub(super) fn render_table(label: &str, columns: &[&str], rows: impl Render) -> Markup {

@@ -97,3 +97,43 @@ fn the_check_names_a_version_that_would_end_the_change() {
     let earlier = write_pack(4, "following").replace("2020", "2019");
     assert!(render_check(&build_view().law, &earlier).contains("Version 1 replaces this one"));
 }
+
+#[test]
+fn ids_and_complaints_stay_text_on_the_desk_and_in_the_certificate() {
+    let case =
+        json!({"kind": "complaint", "by": MARKUP, "complaint": {"text": MARKUP, "item": MARKUP}});
+    let cases = serde_json::from_value(json!({"open": [case], "answered": [case]})).unwrap();
+    let summary = serde_json::from_value(json!({"erasure": {}, "cases": [case]})).unwrap();
+    let request = v1::DeskRequest { user: MARKUP.into(), ..Default::default() };
+    let report = json!({"law": [{"summary": MARKUP}], "counterfactuals": [{"value": MARKUP}]});
+    for page in [
+        render_desk(&build_view(), &cases),
+        render_user(&request, &summary),
+        render_certificate(&request, &summary),
+        render_audit_file(&[serde_json::from_value(report).unwrap()]),
+    ] {
+        assert!(!page.contains("<marquee") && page.contains("&lt;marquee"), "{page}");
+    }
+}
+
+#[test]
+fn the_form_reads_its_rule_back_and_a_citation_adds_no_key() {
+    let read_back = |fields: &[(&str, &str)]| {
+        render_new_rule(
+            &fields.iter().map(|(name, text)| ((*name).into(), (*text).into())).collect(),
+        )
+    };
+    let cite = "Act \"7\"\\";
+    let part = read_back(&[
+        ("below", "16"),
+        ("purpose", "feed"),
+        ("at_most", "contextual"),
+        ("cite", cite),
+    ]);
+    assert!(
+        part.contains("For people below 16, in feeds: </b>a list may use the context only."),
+        "{part}"
+    );
+    assert!(part.contains("<cite>Act &quot;7&quot;\\</cite>"), "{part}");
+    assert!(read_back(&[("below", "16")]).contains("no rule yet"));
+}

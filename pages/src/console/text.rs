@@ -1,6 +1,7 @@
 //! Plain words for times, places and variants.
 
-use bailiwick_core::policy::{AlgorithmVariant, PackFile, Signal};
+use bailiwick_core::places::{name_country, name_domain};
+use bailiwick_core::policy::{AlgorithmVariant, PackFile, Signal, describe_variant};
 use bailiwick_proto::v1;
 
 /// Shortens a time of the API to `2027-01-25 09:30 UTC`.
@@ -49,9 +50,21 @@ pub(super) fn name_place(file: &PackFile) -> &str {
         .unwrap_or(file.title())
 }
 
+/// Names a place by its code: `EU-AT` is Austria, and `US-CA` is `United States, CA`. Other words stay.
+pub(super) fn name_code(code: &str) -> String {
+    let own = code.strip_prefix("EU-").unwrap_or(code);
+    let (country, part) = own.split_at(own.find('-').unwrap_or(own.len()));
+    name_country(country).map_or(code.to_owned(), |name| name + &part.replacen('-', ", ", 1))
+}
+
 pub(super) fn name_suspension(suspension: &v1::PolicySuspension) -> String {
     let place = suspension.place.clone().unwrap_or_else(|| format!("domain {}", suspension.domain));
-    format!("No {} in {place}", suspension.target)
+    let target = suspension
+        .target
+        .parse()
+        .ok()
+        .map(|variant| format!("“{}”", describe_variant(variant).name));
+    format!("No {} in {place}", target.as_ref().unwrap_or(&suspension.target))
 }
 
 pub(super) fn name_signal(signal: Signal) -> &'static str {
@@ -78,6 +91,30 @@ pub(super) fn spell_out_signals(text: &str) -> String {
     Vec::from_iter(runs).join(" ")
 }
 
+fn spell_out_code(word: &str) -> Option<String> {
+    Some(match (word, word.split_once('@')) {
+        (_, Some(("linked", domain))) => {
+            format!("stored with the person in {}", name_domain(domain))
+        }
+        (_, Some(("buffer", domain))) => format!("held for home in {}", name_domain(domain)),
+        ("<-", _) => "within".to_owned(),
+        ("opt_in", _) => "consent".to_owned(),
+        ("parental_opt_in", _) => "a parent's consent".to_owned(),
+        ("opt_out", _) => "no objection".to_owned(),
+        ("aggregate", _) => "only counted".to_owned(),
+        _ => describe_variant(word.parse().ok()?).name.to_owned(),
+    })
+}
+
+/// Replaces the codes in a step of a decision by the names that the other pages use.
+pub(super) fn spell_out_codes(text: &str) -> String {
+    let spell_out = |word: &str| {
+        let code = word.trim_end_matches([':', ',', ';']);
+        spell_out_code(code).map_or_else(|| word.to_owned(), |name| word.replacen(code, &name, 1))
+    };
+    Vec::from_iter(spell_out_signals(&text.replace('`', "")).split(' ').map(spell_out)).join(" ")
+}
+
 /// Returns the shade of a variant on the map: 0 uses the most data, 3 sends nothing.
 pub(super) fn variant_to_shade(variant: AlgorithmVariant) -> u8 {
     use AlgorithmVariant as Variant;
@@ -86,5 +123,14 @@ pub(super) fn variant_to_shade(variant: AlgorithmVariant) -> u8 {
         Variant::ExplicitOnly | Variant::Following => 1,
         Variant::SessionOnly | Variant::Contextual | Variant::PopularK | Variant::Editorial => 2,
         Variant::Silent => 3,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_code_gets_the_name_of_its_country() {
+        let names = ["EU-AT", "US-CA", "EU", "minors"].map(super::name_code);
+        assert_eq!(names, ["Austria", "United States, CA", "European Union", "minors"]);
     }
 }

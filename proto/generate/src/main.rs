@@ -6,7 +6,11 @@ use std::path::Path;
 
 use prost::Message as _;
 
-const PUBLIC: [&str; 2] = ["proto/bailiwick/v1/api.proto", "proto/bailiwick/v1/law.proto"];
+const PUBLIC: [&str; 3] = [
+    "proto/bailiwick/v1/api.proto",
+    "proto/bailiwick/v1/law.proto",
+    "proto/bailiwick/v1/rights.proto",
+];
 const INTERNAL: [&str; 5] = [
     "proto/bailiwick/edge/v1/edge.proto",
     "proto/bailiwick/edge/v1/operations.proto",

@@ -13,7 +13,7 @@ pub struct Hello {
     /// The node's address for routers, as host:port.
     #[prost(string, tag = "4")]
     pub edge_address: ::prost::alloc::string::String,
-    /// The groups whose state the node has.
+    /// The groups that the node knows to have begun.
     #[prost(string, repeated, tag = "5")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The node's clock, in milliseconds since 1970.
@@ -58,6 +58,91 @@ pub struct Hello {
     /// True once the node has caught up after its start.
     #[prost(bool, tag = "15")]
     pub is_warm: bool,
+    /// The node's Raft id in each users group that it has, or is ready to receive now.
+    #[prost(btree_map = "string, uint64", tag = "17")]
+    pub stays: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// The users groups whose rows the node gives to its peers.
+    #[prost(string, repeated, tag = "18")]
+    pub served_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Asks a node of the same domain for rows of a users group that it holds. The rows stay sealed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RowsRequest {
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub ranges: ::prost::alloc::vec::Vec<RowRange>,
+    /// The holder first waits until it has applied this index.
+    #[prost(uint64, tag = "3")]
+    pub index_min: u64,
+    /// True if the holder first asks the leader what is committed.
+    #[prost(bool, tag = "4")]
+    pub wants_barrier: bool,
+    /// The longest wait for each of the two.
+    #[prost(uint32, tag = "5")]
+    pub wait_ms: u32,
+    /// True if the ranges may be long.
+    #[prost(bool, tag = "6")]
+    pub is_scan: bool,
+    /// The newest index that the caller has seen. The holder waits for it only briefly.
+    #[prost(uint64, tag = "7")]
+    pub seen_index: u64,
+}
+/// The keys from `from` on, up to but not including `to`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RowRange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub from: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub to: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RowsAnswer {
+    /// The first ranges of the request. The last one may end early.
+    #[prost(message, repeated, tag = "1")]
+    pub ranges: ::prost::alloc::vec::Vec<RowRange>,
+    /// All rows in these ranges.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub values: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(uint64, tag = "4")]
+    pub applied: u64,
+    /// The rows hold all that was committed this long before the request came. Absent if that is not known.
+    #[prost(uint32, optional, tag = "5")]
+    pub age_ms: ::core::option::Option<u32>,
+    #[prost(uint32, tag = "6")]
+    pub log_version: u32,
+    /// As domain/name. Empty if the holder knows no leader.
+    #[prost(string, tag = "7")]
+    pub leader: ::prost::alloc::string::String,
+    /// The Raft ids of all members, also those of a change that is under way.
+    #[prost(uint64, repeated, tag = "8")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "9")]
+    pub cluster_id: u64,
+    /// For a request without ranges: whether each member votes, by domain/name.
+    #[prost(btree_map = "string, bool", tag = "10")]
+    pub voting: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        bool,
+    >,
+}
+/// Asks for the law of the peer's domain. The answer is a `DomainLaw`, and renews the lease on it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainLawRequest {
+    /// The number of statements that the sender has from `control`.
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+}
+/// Asks the peer to heed a statement of the sender's domain. The peer repeats this message once it does.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StatementNotice {
+    #[prost(bytes = "vec", tag = "1")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
 }
 /// The end of a node's ledger. As a request, it asks the peer to wait briefly until its own is as long.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -613,6 +698,19 @@ pub struct SharedLists {
     pub trends: ::prost::alloc::vec::Vec<SharedTrend>,
     #[prost(message, repeated, tag = "12")]
     pub blends: ::prost::alloc::vec::Vec<SharedBlend>,
+    /// The domain's most popular items, heaviest first.
+    #[prost(message, repeated, tag = "13")]
+    pub popular: ::prost::alloc::vec::Vec<PopularCount>,
+}
+/// The sum of an item's counters in all groups of a domain. It may rest on fewer users than a pack releases.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PopularCount {
+    #[prost(string, tag = "1")]
+    pub item: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub users: u64,
+    #[prost(double, tag = "3")]
+    pub weight: f64,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct SharedTrend {

@@ -79,12 +79,21 @@ pub struct DomainStatement {
     #[prost(bytes = "vec", tag = "3")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }
+/// All statements that a domain has ordered so far, except those that the asking node has from `control`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DomainLaw {
+    #[prost(message, repeated, tag = "1")]
+    pub statements: ::prost::alloc::vec::Vec<DomainStatement>,
+    /// The position of the domain's last pack file or first keys. These come only by `control`.
+    #[prost(uint64, tag = "2")]
+    pub position_min: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatementBody {
     /// The time by the domain's own clocks. The leader may stand in another domain, so its time does not count.
     #[prost(int64, tag = "1")]
     pub at_ms: i64,
-    #[prost(oneof = "statement_body::Content", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "statement_body::Content", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub content: ::core::option::Option<statement_body::Content>,
 }
 /// Nested message and enum types in `StatementBody`.
@@ -114,6 +123,10 @@ pub mod statement_body {
         /// From log version 6 on, as are host names in `node`.
         #[prost(message, tag = "10")]
         Machine(super::MachineChange),
+        /// The signature of an earlier statement. Every node has it, or has lost its lease on the domain's law. From log
+        /// version 12 on it replaces `settle`, since a statement has no position until `control` has it.
+        #[prost(bytes, tag = "11")]
+        SettleStatement(::prost::alloc::vec::Vec<u8>),
     }
 }
 /// A change of the signing domain's own machines.
@@ -531,6 +544,9 @@ pub struct DomainLearning {
     pub models: ::core::option::Option<Models>,
     #[prost(message, optional, tag = "4")]
     pub privacy: ::core::option::Option<PrivacyLedger>,
+    /// Counts the changes that the domain made while it was alone.
+    #[prost(uint64, tag = "5")]
+    pub home_revision: u64,
 }
 /// The circle of a run, and the packs whose people take part. It follows from the packs alone.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -557,7 +573,7 @@ pub struct CircleCommand {
     pub node: ::prost::alloc::string::String,
     #[prost(
         oneof = "circle_command::Action",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"
     )]
     pub action: ::core::option::Option<circle_command::Action>,
 }
@@ -589,6 +605,9 @@ pub mod circle_command {
         RollBack(super::RollBackModel),
         #[prost(message, tag = "12")]
         Withdraw(super::WithdrawModel),
+        /// The run and the models that the domain had when it was alone. From log version 12 on.
+        #[prost(message, tag = "13")]
+        Resume(super::DomainLearning),
     }
 }
 /// Makes the proposing node the coordinator, if the run still has this number of claims.
@@ -938,7 +957,7 @@ pub struct UsersCommand {
     pub at_ms: i64,
     #[prost(uint32, tag = "3")]
     pub tenant: u32,
-    #[prost(oneof = "users_command::Change", tags = "4, 5, 6, 7, 8")]
+    #[prost(oneof = "users_command::Change", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub change: ::core::option::Option<users_command::Change>,
 }
 /// Nested message and enum types in `UsersCommand`.
@@ -956,7 +975,161 @@ pub mod users_command {
         /// From log version 10 on.
         #[prost(message, tag = "8")]
         Expire(super::Expire),
+        /// This change and the next two exist from log version 11 on.
+        #[prost(message, tag = "9")]
+        DeskCase(super::CaseChange),
+        #[prost(message, tag = "10")]
+        LogHead(super::LogHead),
+        #[prost(message, tag = "11")]
+        Census(super::CensusChange),
+        /// This change and the next exist from log version 12 on, in a domain's first group.
+        #[prost(message, tag = "12")]
+        Statement(super::OrderedStatement),
+        #[prost(message, tag = "13")]
+        HomeLearning(super::HomeLearning),
     }
+}
+/// A statement in the order of its domain. It is both the command and its row.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderedStatement {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The number of rows before it.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(message, optional, tag = "3")]
+    pub statement: ::core::option::Option<DomainStatement>,
+    /// True if the ledger has refused the statement of an earlier row, which this one repeats.
+    #[prost(bool, tag = "4")]
+    pub is_void: bool,
+}
+/// The learning of a domain that is alone. It is both the command and its row.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HomeLearning {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub learning: ::core::option::Option<DomainLearning>,
+}
+/// Opens or answers a case of the desk. The first answer stays.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CaseChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    pub row: ::core::option::Option<CaseRow>,
+}
+/// The record of a request or a complaint. It outlives an erasure, so it holds nothing that the user wrote.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CaseRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub received_ms: i64,
+    #[prost(int64, tag = "5")]
+    pub due_ms: i64,
+    #[prost(int64, optional, tag = "6")]
+    pub answered_ms: ::core::option::Option<i64>,
+    #[prost(string, optional, tag = "7")]
+    pub by: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub found: bool,
+    /// The user's country, or state. Only staff who may speak for it see the case.
+    #[prost(string, tag = "9")]
+    pub home: ::prost::alloc::string::String,
+}
+/// A complaint, or as a change without a text, only its answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ComplaintRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    pub complaint: ::core::option::Option<crate::v1::Complaint>,
+}
+/// Seals the next bytes of a file of the decision log.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogHead {
+    /// `<log>/<file>`.
+    #[prost(string, tag = "1")]
+    pub file: ::prost::alloc::string::String,
+    /// The bytes that were sealed before, the number of the new ones, and their hash.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+    #[prost(uint32, tag = "3")]
+    pub length: u32,
+    #[prost(bytes = "vec", tag = "4")]
+    pub sha256: ::prost::alloc::vec::Vec<u8>,
+    /// The domain's signature of the file's name, its sealed length and the new digest.
+    #[prost(bytes = "vec", tag = "5")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "6")]
+    pub expires_ms: i64,
+}
+/// All heads of one file. The row without a file's name only has the latest `expires_ms` of the deleted rows.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogHeadRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint32, repeated, tag = "2")]
+    pub lengths: ::prost::alloc::vec::Vec<u32>,
+    /// The hash of the digest before and of the last head's hash.
+    #[prost(bytes = "vec", tag = "3")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "5")]
+    pub expires_ms: i64,
+}
+/// Adds to the cells of the regulator's report.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CensusChange {
+    #[prost(message, repeated, tag = "1")]
+    pub cells: ::prost::alloc::vec::Vec<CensusRow>,
+}
+/// The name of a cell. Each list has exactly one, and so has each answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CensusLabel {
+    #[prost(uint32, tag = "1")]
+    pub day: u32,
+    #[prost(string, tag = "2")]
+    pub place: ::prost::alloc::string::String,
+    /// Empty in a cell of answers.
+    #[prost(string, tag = "3")]
+    pub variant: ::prost::alloc::string::String,
+    /// The consent behind the lists, or the answer.
+    #[prost(string, tag = "4")]
+    pub consent: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub gpc: bool,
+    /// adults, minors or unknown.
+    #[prost(string, tag = "6")]
+    pub ages: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CensusRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(message, optional, tag = "2")]
+    pub label: ::core::option::Option<CensusLabel>,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    /// 1024 bits. A keyed hash chooses each person's, the same one all month.
+    #[prost(fixed64, repeated, tag = "4")]
+    pub people: ::prost::alloc::vec::Vec<u64>,
+    /// For each measure: the number of lists, the sum, and the sum of squares.
+    #[prost(double, repeated, tag = "5")]
+    pub moments: ::prost::alloc::vec::Vec<f64>,
+    /// The smallest keyed hashes of the lists' items.
+    #[prost(fixed32, repeated, tag = "6")]
+    pub items: ::prost::alloc::vec::Vec<u32>,
 }
 /// Deletes what is past its time, and converts users of earlier log versions. One command does a bounded amount of work.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -977,6 +1150,12 @@ pub struct Expire {
     /// For the ScanRow.
     #[prost(int64, tag = "6")]
     pub holds_until_ms: i64,
+    /// This field and the next exist from log version 11 on.
+    #[prost(int64, tag = "7")]
+    pub heads_before_ms: i64,
+    /// True if the users have asked to start afresh. Their choices then stay.
+    #[prost(bool, tag = "8")]
+    pub is_reset: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExpireUser {
@@ -1046,6 +1225,9 @@ pub struct ErasePerson {
     /// From log version 10 on: the days that the user's pack gives for an erasure.
     #[prost(uint32, tag = "9")]
     pub deadline_days: u32,
+    /// From log version 11 on: true if the proposer has found neither rows nor decisions of the user.
+    #[prost(bool, tag = "10")]
+    pub is_unknown: bool,
 }
 /// Records that another domain has erased its visitor slice of a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1060,7 +1242,7 @@ pub struct NoteErased {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersonBody {
-    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "person_body::Change", tags = "1, 2, 3, 4, 5, 6")]
     pub change: ::core::option::Option<person_body::Change>,
 }
 /// Nested message and enum types in `PersonBody`.
@@ -1078,6 +1260,9 @@ pub mod person_body {
         /// From log version 11 on. It adds to the user's row.
         #[prost(message, tag = "5")]
         Merged(super::MergedRow),
+        /// From log version 11 on.
+        #[prost(message, tag = "6")]
+        Complaint(super::ComplaintRow),
     }
 }
 /// Absent fields stay as they are.
@@ -1522,6 +1707,12 @@ pub struct ErasureRow {
     /// From log version 10 on: the days that the user's pack gives for an erasure.
     #[prost(uint32, tag = "9")]
     pub deadline_days: u32,
+    /// From log version 11 on: whether anything was stored.
+    #[prost(bool, optional, tag = "10")]
+    pub found: ::core::option::Option<bool>,
+    /// True if an earlier erasure of the same user has found something.
+    #[prost(bool, tag = "11")]
+    pub found_earlier: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasure {
@@ -1850,6 +2041,29 @@ pub struct CleanMark {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// By group: the number of the stay for which that holds. A later stay may have brought older files.
+    #[prost(btree_map = "string, uint32", tag = "4")]
+    pub stays: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+}
+/// A node's stays in users groups. A group that is not listed is in its first stay.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupStays {
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub groups: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        GroupStay,
+    >,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupStay {
+    /// The number of earlier stays.
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    #[prost(bool, tag = "2")]
+    pub has_ended: bool,
 }
 /// The content of one folder of a backup. It is written last.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1899,6 +2113,24 @@ pub struct BackupChain {
 pub struct BackupEntries {
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// The description of a made-up person. Its id and its marker follow from the seed, so nobody can choose them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeBody {
+    #[prost(string, tag = "1")]
+    pub domain: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub seed: ::prost::alloc::vec::Vec<u8>,
+    /// The start of the person's row key at home, masked by the seed. Otherwise the probe itself would be a leak.
+    #[prost(fixed64, tag = "3")]
+    pub masked_key: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedProbe {
+    #[prost(bytes = "vec", tag = "1")]
+    pub body: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
 }
 /// Says whether training sums contained data of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -453,6 +453,10 @@ pub struct UserToken {
     #[prost(string, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
+    /// The link to the page of the user's data. It contains the token, and needs its scope `person`.
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub data_page: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The record of a server key, as the ledger has it.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1240,6 +1244,76 @@ pub struct ExportResponse {
     #[prost(message, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub profile: ::prost::alloc::vec::Vec<ProfileItem>,
+    /// False if nothing is stored about the user. Absent if a node of an earlier release has answered.
+    #[prost(bool, optional, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub found: ::core::option::Option<bool>,
+    /// The user's complaints, the newest first.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub complaints: ::prost::alloc::vec::Vec<Complaint>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ComplaintRequest {
+    /// At most 2,000 characters.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub text: ::prost::alloc::string::String,
+    /// The recommended item, and the `decision.log_id` of its list.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_id: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Complaint {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// RFC 3339.
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub at: ::prost::alloc::string::String,
+    /// RFC 3339. The deadline for the answer.
+    #[prost(string, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub due_at: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub answer: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetRequest {}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetResponse {
+    /// The number of deleted events.
+    #[prost(uint32, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events: u32,
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub revision: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The strongest or newest of a user's events about an item.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1459,10 +1533,14 @@ pub struct ErasureReceipt {
     #[prost(string, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub not_asked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A JWS of `id`, `asked_at` and `not_asked`, signed with the domain's receipt key.
+    /// A JWS of `id`, `asked_at`, `not_asked` and `found`, signed with the domain's receipt key.
     #[prost(string, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
+    /// False if the user's home had stored nothing. Absent until an upgrade is finalized.
+    #[prost(bool, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub found: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1506,6 +1584,10 @@ pub struct Erasure {
     #[prost(string, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
+    /// False if the user's home had stored nothing. Absent for an erasure of an earlier release.
+    #[prost(bool, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub found: ::core::option::Option<bool>,
 }
 /// The state of an erasure on one node of the user's group.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1515,7 +1597,7 @@ pub struct MemberErasure {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub node: ::prost::alloc::string::String,
-    /// voter or learner.
+    /// voter, learner, or other for a node that does not hold the group.
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub role: ::prost::alloc::string::String,
@@ -4837,6 +4919,49 @@ pub mod person_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Person", "GetErasure"));
             self.inner.unary(req, path, codec).await
         }
+        /// POST /v1/me/complaints: contests a recommendation. Staff answer it
+        pub async fn complain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ComplaintRequest>,
+        ) -> std::result::Result<tonic::Response<super::Complaint>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Person/Complain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Person", "Complain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/me/reset: deletes events, profile and interests at home. Choices and blocks stay
+        pub async fn reset(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResetRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResetResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Person/Reset",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Person", "Reset"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4902,6 +5027,16 @@ pub mod person_server {
             &self,
             request: tonic::Request<super::GetErasureRequest>,
         ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status>;
+        /// POST /v1/me/complaints: contests a recommendation. Staff answer it
+        async fn complain(
+            &self,
+            request: tonic::Request<super::ComplaintRequest>,
+        ) -> std::result::Result<tonic::Response<super::Complaint>, tonic::Status>;
+        /// POST /v1/me/reset: deletes events, profile and interests at home. Choices and blocks stay
+        async fn reset(
+            &self,
+            request: tonic::Request<super::ResetRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResetResponse>, tonic::Status>;
     }
     /// The user's own controls: consent, interests, export and erasure.
     #[derive(Debug)]
@@ -5399,6 +5534,92 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetErasureSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Person/Complain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ComplainSvc<T: Person>(pub Arc<T>);
+                    impl<T: Person> tonic::server::UnaryService<super::ComplaintRequest>
+                    for ComplainSvc<T> {
+                        type Response = super::Complaint;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ComplaintRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Person>::complain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ComplainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Person/Reset" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResetSvc<T: Person>(pub Arc<T>);
+                    impl<T: Person> tonic::server::UnaryService<super::ResetRequest>
+                    for ResetSvc<T> {
+                        type Response = super::ResetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Person>::reset(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResetSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9566,6 +9787,1750 @@ pub mod law_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "bailiwick.v1.Law";
     impl<T> tonic::server::NamedService for LawServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Names a user. The id stands in the body, since proxies log paths.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeskRequest {
+    /// The id that the user's tokens have in `sub`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub user: ::prost::alloc::string::String,
+    /// The code of the place where the user lives, or the English name of a country.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
+    /// The issuer of the user's tokens. It is needed only if the users of two issuers have this id.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub issuer: ::core::option::Option<::prost::alloc::string::String>,
+    /// The day on which the request arrived. The deadline counts from it. The default is now.
+    #[prost(string, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub received: ::core::option::Option<::prost::alloc::string::String>,
+    /// For an export: as in `ExportRequest`.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub page: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub decisions_before: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The amount of data about a user.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UserSummary {
+    /// False if the domain stores nothing about the user.
+    #[prost(bool, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub found: bool,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub facts: ::core::option::Option<AppFacts>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub consent: ::core::option::Option<Consent>,
+    /// The numbers of things. With `has_more`, those of events and decisions are lower bounds.
+    #[prost(uint32, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events: u32,
+    #[prost(uint32, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub profile_items: u32,
+    #[prost(uint32, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub interests: u32,
+    #[prost(uint32, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub blocked: u32,
+    #[prost(uint32, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub decisions: u32,
+    #[prost(bool, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub has_more: bool,
+    #[prost(string, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub visitor_slices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The nodes whose decisions could not be read.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The user's last erasure.
+    #[prost(message, optional, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub erasure: ::core::option::Option<Erasure>,
+    /// The user's cases, the newest first.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub cases: ::prost::alloc::vec::Vec<DeskCase>,
+}
+/// One request or complaint. It names no user.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeskCase {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub id: ::prost::alloc::string::String,
+    /// lookup, access, erasure or complaint.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    /// The pack of the user's home.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::prost::alloc::string::String,
+    /// RFC 3339.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub received_at: ::prost::alloc::string::String,
+    /// RFC 3339. The deadline that the pack sets.
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub due_at: ::prost::alloc::string::String,
+    /// RFC 3339. Absent while the case is open.
+    #[prost(string, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub answered_at: ::core::option::Option<::prost::alloc::string::String>,
+    /// The member of staff, or the server key, that acted.
+    #[prost(string, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub by: ::core::option::Option<::prost::alloc::string::String>,
+    /// False if the answer was that there is no such person.
+    #[prost(bool, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub found: bool,
+    /// Absent once the user is erased.
+    #[prost(message, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub complaint: ::core::option::Option<Complaint>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCasesRequest {}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeskCases {
+    /// At most 200, the most urgent first.
+    #[prost(message, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub open: ::prost::alloc::vec::Vec<DeskCase>,
+    /// The newest 200.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub answered: ::prost::alloc::vec::Vec<DeskCase>,
+    /// The number of all open cases.
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub open_count: u32,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnswerCaseRequest {
+    /// Over HTTP, the path names the case.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub id: ::prost::alloc::string::String,
+    /// The user reads it in the export and on the page of their data. At most 2,000 characters.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub answer: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogAuditRequest {
+    /// The first and the last day, in UTC. The default is the whole log.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub to: ::core::option::Option<::prost::alloc::string::String>,
+    /// The `next` of the last answer.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub after_file: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The result for some files of the decision log.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LogAudit {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// True without findings and missing nodes.
+    #[prost(bool, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub ok: bool,
+    /// The node that has fetched and checked the files.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub checked_by: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub files: u32,
+    #[prost(uint64, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub records: u64,
+    /// The bytes that no head covers yet. Only their chain was checked.
+    #[prost(uint64, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub unsealed_bytes: u64,
+    /// For a replay: the decisions that were made again, and those of earlier releases, which were not.
+    #[prost(uint64, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub replayed: u64,
+    #[prost(uint64, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub skipped: u64,
+    #[prost(message, repeated, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub findings: ::prost::alloc::vec::Vec<LogFinding>,
+    /// The nodes whose logs could not be read.
+    #[prost(string, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub heads: ::prost::alloc::vec::Vec<SignedLogHead>,
+    /// Present if more files follow.
+    #[prost(string, optional, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub next: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogFinding {
+    /// The log and the file, such as `eu-west-1.7/2027-01-25.00000012.180.batches`.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub file: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub problem: ::prost::alloc::string::String,
+}
+/// The domain's statement of how a file begins.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedLogHead {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub file: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub length: u64,
+    /// Both in hex.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub digest: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub signature: ::prost::alloc::string::String,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AuditReportRequest {
+    /// Only the residents of this place and of its parts.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::core::option::Option<::prost::alloc::string::String>,
+    /// The first and the last day, in UTC. The default is the last 30 days.
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub to: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The report for a regulator. Each figure about users is a sum of cells with at least `k_min` people.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuditReport {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub to: ::prost::alloc::string::String,
+    /// RFC 3339.
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub made_at: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub k_min: u32,
+    /// Lists by day. A month has the cells that were too small on its days.
+    #[prost(message, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub periods: ::prost::alloc::vec::Vec<AuditCount>,
+    /// Lists by variant, by the user's consent, and with an opt-out signal.
+    #[prost(message, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub variants: ::prost::alloc::vec::Vec<AuditCount>,
+    #[prost(message, repeated, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub consents: ::prost::alloc::vec::Vec<AuditCount>,
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub opt_outs: ::prost::alloc::vec::Vec<AuditCount>,
+    /// The times that users changed their consent, or switched personalization off.
+    #[prost(message, repeated, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub answers: ::prost::alloc::vec::Vec<AuditCount>,
+    #[prost(message, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub values: ::prost::alloc::vec::Vec<PublicValue>,
+    #[prost(message, repeated, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub gaps: ::prost::alloc::vec::Vec<GroupGap>,
+    /// Measured now. Empty with fewer than `k_min` histories.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub counterfactuals: ::prost::alloc::vec::Vec<Counterfactual>,
+    /// The figures that have left their bounds, in words.
+    #[prost(string, repeated, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub alerts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub requests: ::prost::alloc::vec::Vec<CaseFigures>,
+    #[prost(message, repeated, tag = "17")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub suspensions: ::prost::alloc::vec::Vec<PolicySuspension>,
+    #[prost(message, repeated, tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub law: ::prost::alloc::vec::Vec<LawLogEntry>,
+    #[prost(message, repeated, tag = "19")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub residents: ::prost::alloc::vec::Vec<PlaceOfData>,
+    #[prost(message, repeated, tag = "20")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub holdings: ::prost::alloc::vec::Vec<DataHolding>,
+    /// The nodes that are out of reach. Their last minute of counts may be missing.
+    #[prost(string, repeated, tag = "21")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub silent_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AuditCount {
+    /// Absent for a period.
+    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub count: u64,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PublicValue {
+    /// diversity, novelty, small_creators, local or coverage.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub measure: ::prost::alloc::string::String,
+    #[prost(double, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub value: f64,
+    /// The least value without an alert.
+    #[prost(double, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub bound: f64,
+}
+/// The two groups that differ most in one measure, among the lists of one variant.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupGap {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub measure: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub variant: ::prost::alloc::string::String,
+    /// age or place.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub between: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lower_group: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub higher_group: ::prost::alloc::string::String,
+    /// The lower mean as a share of the higher one.
+    #[prost(double, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub ratio: f64,
+    /// True if the ratio is below its bound by more than chance explains.
+    #[prost(bool, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_alert: bool,
+}
+/// The share of a list's items that change when the same history comes with another fact.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Counterfactual {
+    /// age_band, place or language.
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub fact: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub histories: u32,
+    #[prost(message, optional, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub whole: ::core::option::Option<MeanInterval>,
+    /// The difference that is left when both lists obey the same law, and have no item that either may not see.
+    #[prost(message, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub beyond_law: ::core::option::Option<MeanInterval>,
+}
+/// A mean with its 95 % interval.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct MeanInterval {
+    #[prost(double, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub mean: f64,
+    #[prost(double, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub low: f64,
+    #[prost(double, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub high: f64,
+}
+/// The cases of one kind that arrived in the period. They are counted exactly.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CaseFigures {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub received: u32,
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub answered: u32,
+    /// Those answered after their deadline, or still open after it.
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub late: u32,
+    #[prost(double, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub days_median: ::core::option::Option<f64>,
+    #[prost(double, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub days_max: ::core::option::Option<f64>,
+}
+/// The law on the data of a place's residents.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlaceOfData {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub title: ::prost::alloc::string::String,
+    /// The other domains of this cluster where the data may be stored.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub may_go_to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events_days: u32,
+    #[prost(uint32, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub profile_days: u32,
+    #[prost(uint32, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub log_days: u32,
+}
+/// The nodes of one domain that hold one kind of data.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataHolding {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_personal: bool,
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub regions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateProbeRequest {}
+/// A made-up person who lives in the edge's domain.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResidencyProbe {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// The person's token.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub token: ::prost::alloc::string::String,
+    /// A text for the person's interests, events and complaints.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub marker: ::prost::alloc::string::String,
+    /// The domain's signed description of what to look for. Other domains take it in `probes`.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub probe: ::prost::alloc::string::String,
+}
+/// Lets all nodes of the edge's domain look for the made-up persons of other domains.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResidencyRequest {
+    /// At most 64.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub probes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// False: begin to watch what arrives and what is logged, for ten minutes. True: search, and tell what was seen.
+    #[prost(bool, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub search: bool,
+    /// For a self-test: the probes' markers. So they arrive here, and each node plants the other kinds of leak.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub leaked_markers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResidencyFindings {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// The nodes that have done all of it, and the others.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub hits: ::prost::alloc::vec::Vec<ResidencyHit>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResidencyHit {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub node: ::prost::alloc::string::String,
+    /// The domain where the made-up person lives.
+    #[prost(string, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub home: ::prost::alloc::string::String,
+    /// id, marker, key or rows.
+    #[prost(string, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub what: ::prost::alloc::string::String,
+    /// files, log, metrics, received or users.
+    #[prost(string, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub store: ::prost::alloc::string::String,
+    /// The path inside the data directory.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub file: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod desk_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// People's requests in the edge's domain. Needs the scope `privacy:requests`. Each call is recorded with who made it.
+    #[derive(Debug, Clone)]
+    pub struct DeskClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DeskClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DeskClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DeskClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DeskClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// POST /v1/users/find
+        pub async fn find(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::UserSummary>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Find");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Find"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/users/export
+        pub async fn export(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExportResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Export");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Export"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/users/erase
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::ErasureReceipt>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Erase");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// GET /v1/requests
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCasesRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCases>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// `POST /v1/requests/{id}/answer`
+        pub async fn answer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AnswerCaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/bailiwick.v1.Desk/Answer");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Desk", "Answer"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod desk_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DeskServer.
+    #[async_trait]
+    pub trait Desk: std::marker::Send + std::marker::Sync + 'static {
+        /// POST /v1/users/find
+        async fn find(
+            &self,
+            request: tonic::Request<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::UserSummary>, tonic::Status>;
+        /// POST /v1/users/export
+        async fn export(
+            &self,
+            request: tonic::Request<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExportResponse>, tonic::Status>;
+        /// POST /v1/users/erase
+        async fn erase(
+            &self,
+            request: tonic::Request<super::DeskRequest>,
+        ) -> std::result::Result<tonic::Response<super::ErasureReceipt>, tonic::Status>;
+        /// GET /v1/requests
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListCasesRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCases>, tonic::Status>;
+        /// `POST /v1/requests/{id}/answer`
+        async fn answer(
+            &self,
+            request: tonic::Request<super::AnswerCaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::DeskCase>, tonic::Status>;
+    }
+    /// People's requests in the edge's domain. Needs the scope `privacy:requests`. Each call is recorded with who made it.
+    #[derive(Debug)]
+    pub struct DeskServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DeskServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DeskServer<T>
+    where
+        T: Desk,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Desk/Find" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::DeskRequest>
+                    for FindSvc<T> {
+                        type Response = super::UserSummary;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeskRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::find(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/Export" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::DeskRequest>
+                    for ExportSvc<T> {
+                        type Response = super::ExportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeskRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::export(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::DeskRequest>
+                    for EraseSvc<T> {
+                        type Response = super::ErasureReceipt;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeskRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::ListCasesRequest>
+                    for ListSvc<T> {
+                        type Response = super::DeskCases;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListCasesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Desk/Answer" => {
+                    #[allow(non_camel_case_types)]
+                    struct AnswerSvc<T: Desk>(pub Arc<T>);
+                    impl<T: Desk> tonic::server::UnaryService<super::AnswerCaseRequest>
+                    for AnswerSvc<T> {
+                        type Response = super::DeskCase;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AnswerCaseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Desk>::answer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AnswerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DeskServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Desk";
+    impl<T> tonic::server::NamedService for DeskServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod audit_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Checks of the edge's domain. Needs the scope `audit:read`.
+    #[derive(Debug, Clone)]
+    pub struct AuditClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl AuditClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> AuditClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AuditClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AuditClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// GET /v1/audit/verify
+        pub async fn verify(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LogAuditRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogAudit>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/Verify",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Audit", "Verify"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// GET /v1/audit/replay
+        pub async fn replay(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LogAuditRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogAudit>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/Replay",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Audit", "Replay"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// GET /v1/audit/report
+        pub async fn report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AuditReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::AuditReport>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/Report",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bailiwick.v1.Audit", "Report"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/audit/probes
+        pub async fn create_probe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResidencyProbe>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/CreateProbe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Audit", "CreateProbe"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// POST /v1/audit/residency
+        pub async fn residency(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResidencyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResidencyFindings>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Audit/Residency",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Audit", "Residency"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod audit_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with AuditServer.
+    #[async_trait]
+    pub trait Audit: std::marker::Send + std::marker::Sync + 'static {
+        /// GET /v1/audit/verify
+        async fn verify(
+            &self,
+            request: tonic::Request<super::LogAuditRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogAudit>, tonic::Status>;
+        /// GET /v1/audit/replay
+        async fn replay(
+            &self,
+            request: tonic::Request<super::LogAuditRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogAudit>, tonic::Status>;
+        /// GET /v1/audit/report
+        async fn report(
+            &self,
+            request: tonic::Request<super::AuditReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::AuditReport>, tonic::Status>;
+        /// POST /v1/audit/probes
+        async fn create_probe(
+            &self,
+            request: tonic::Request<super::CreateProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ResidencyProbe>, tonic::Status>;
+        /// POST /v1/audit/residency
+        async fn residency(
+            &self,
+            request: tonic::Request<super::ResidencyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResidencyFindings>,
+            tonic::Status,
+        >;
+    }
+    /// Checks of the edge's domain. Needs the scope `audit:read`.
+    #[derive(Debug)]
+    pub struct AuditServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> AuditServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for AuditServer<T>
+    where
+        T: Audit,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bailiwick.v1.Audit/Verify" => {
+                    #[allow(non_camel_case_types)]
+                    struct VerifySvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::LogAuditRequest>
+                    for VerifySvc<T> {
+                        type Response = super::LogAudit;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LogAuditRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::verify(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VerifySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Audit/Replay" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplaySvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::LogAuditRequest>
+                    for ReplaySvc<T> {
+                        type Response = super::LogAudit;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LogAuditRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::replay(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplaySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Audit/Report" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportSvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::AuditReportRequest>
+                    for ReportSvc<T> {
+                        type Response = super::AuditReport;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AuditReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Audit/CreateProbe" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateProbeSvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::CreateProbeRequest>
+                    for CreateProbeSvc<T> {
+                        type Response = super::ResidencyProbe;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateProbeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::create_probe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateProbeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Audit/Residency" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResidencySvc<T: Audit>(pub Arc<T>);
+                    impl<T: Audit> tonic::server::UnaryService<super::ResidencyRequest>
+                    for ResidencySvc<T> {
+                        type Response = super::ResidencyFindings;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResidencyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::residency(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResidencySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for AuditServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bailiwick.v1.Audit";
+    impl<T> tonic::server::NamedService for AuditServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

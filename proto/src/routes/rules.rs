@@ -124,3 +124,20 @@ pub(super) const LAW: RouteRules = RouteRules {
 /// A route to training runs. Only its own nodes know a domain's models, and all of them report the one in use.
 pub(super) const LEARNING: RouteRules =
     RouteRules { is_local: true, timeout_seconds_min: 10, ..DEFAULTS };
+
+/// A route of the desk. Staff answer only for the users of their own domain.
+pub(super) const DESK: RouteRules = RouteRules {
+    access: AccessRule::Scoped(&[TokenScope::PrivacyRequests]),
+    is_local: true,
+    timeout_seconds_min: 30,
+    ..DEFAULTS
+};
+
+/// A route that checks the edge's domain.
+pub(super) const AUDIT: RouteRules = RouteRules {
+    access: AccessRule::Scoped(&[TokenScope::AuditRead]),
+    is_local: true,
+    only_reads: true,
+    timeout_seconds_min: 60,
+    ..DEFAULTS
+};

@@ -12,8 +12,9 @@ use schemars::SchemaGenerator;
 use serde_json::Value;
 
 use super::rules::{
-    APPROVE_DRAFTS, AccessRule, CATALOG, DEFAULTS, IMPORT_EVENTS, LAW, LEARNING, OPERATE_CLUSTER,
-    READ_PACKS, READ_REPORTS, RouteClass, RouteRules, USER_CONTROLS, USER_DATA, WRITE_DRAFTS,
+    APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, IMPORT_EVENTS, LAW, LEARNING,
+    OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, USER_CONTROLS, USER_DATA,
+    WRITE_DRAFTS,
 };
 use crate::token_scope::TokenScope;
 use crate::v1;
@@ -225,6 +226,66 @@ routes! {
     Merge, "merge", POST "/v1/me/merge",
         "Person/Merge"(MergeRequest) -> MergeResponse,
         RouteRules { timeout_seconds_min: 30, ..USER_DATA };
+
+    /// Contesting a recommendation.
+    Complain, "complain", POST "/v1/me/complaints",
+        "Person/Complain"(ComplaintRequest) -> Complaint,
+        RouteRules { timeout_seconds_min: 5, ..USER_DATA };
+
+    /// Starting afresh. It may delete a lot at once.
+    Reset, "reset", POST "/v1/me/reset",
+        "Person/Reset"(ResetRequest) -> ResetResponse,
+        RouteRules { timeout_seconds_min: 30, ..USER_DATA };
+
+    /// Telling staff how much is stored about a user.
+    FindUser, "find_user", POST "/v1/users/find",
+        "Desk/Find"(DeskRequest: shared) -> UserSummary,
+        RouteRules { only_reads: true, ..DESK };
+
+    /// Exporting a user's data for staff.
+    ExportUser, "export_user", POST "/v1/users/export",
+        "Desk/Export"(DeskRequest: shared) -> ExportResponse,
+        RouteRules { only_reads: true, ..DESK };
+
+    /// Erasing a user for staff.
+    EraseUser, "erase_user", POST "/v1/users/erase",
+        "Desk/Erase"(DeskRequest: shared) -> ErasureReceipt,
+        DESK;
+
+    /// Listing requests and complaints.
+    ListCases, "list_cases", GET "/v1/requests",
+        "Desk/List"(ListCasesRequest) -> DeskCases,
+        DESK;
+
+    /// Answering a complaint.
+    AnswerCase, "answer_case", POST "/v1/requests/{id}/answer",
+        "Desk/Answer"(AnswerCaseRequest) -> DeskCase,
+        DESK;
+
+    /// Checking the decision log against its heads.
+    VerifyLog, "verify_log", GET "/v1/audit/verify",
+        "Audit/Verify"(LogAuditRequest: shared) -> LogAudit,
+        RouteRules { query: &["from", "to", "after_file"], ..AUDIT };
+
+    /// Making the logged decisions again.
+    ReplayLog, "replay_log", GET "/v1/audit/replay",
+        "Audit/Replay"(LogAuditRequest: shared) -> LogAudit,
+        RouteRules { query: &["from", "to", "after_file"], ..AUDIT };
+
+    /// Reading the regulator's report.
+    AuditReport, "audit_report", GET "/v1/audit/report",
+        "Audit/Report"(AuditReportRequest) -> AuditReport,
+        RouteRules { query: &["place", "from", "to"], ..AUDIT };
+
+    /// Making up a person for the audit of residency.
+    CreateProbe, "create_probe", POST "/v1/audit/probes",
+        "Audit/CreateProbe"(CreateProbeRequest) -> ResidencyProbe,
+        AUDIT;
+
+    /// Looking for the made-up persons of other domains.
+    AuditResidency, "audit_residency", POST "/v1/audit/residency",
+        "Audit/Residency"(ResidencyRequest) -> ResidencyFindings,
+        AUDIT;
 
     /// Changing the length of the items' vectors.
     ResizeVectors, "resize_vectors", PUT "/v1/vectors",

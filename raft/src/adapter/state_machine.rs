@@ -30,7 +30,7 @@ use crate::store::open::StateStore;
 use crate::store::state::AppliedState;
 use crate::types::{
     EncodedOutcome, Entry, LogId, LogVersion, Membership, SnapshotMeta, StoredMembership,
-    TypeConfig,
+    TypeConfig, raft_id_to_node,
 };
 
 pub use crate::store::blocking::{BlockingExecutor, GroupOpenError};
@@ -153,6 +153,11 @@ impl GroupStateMachine {
         self.inner.logged_bytes.store(MANY_BYTES, Ordering::Relaxed);
     }
 
+    /// Waits until no snapshot is being built or installed.
+    pub async fn wait_for_snapshots(&self) {
+        drop(self.inner.snapshot_lock.lock().await);
+    }
+
     /// Returns the current snapshot.
     #[must_use]
     pub fn current_snapshot(&self) -> Option<Snapshot> {
@@ -204,7 +209,7 @@ impl GroupStateMachine {
 fn has_other_members(found: &[AppliedState], store: &StateStore) -> bool {
     let own = store.data_dir().raft_id();
     let mut members = found.iter().flat_map(|state| state.membership.membership().nodes());
-    members.any(|(id, _)| *id != own)
+    members.any(|(id, _)| raft_id_to_node(*id) != own)
 }
 
 /// Returns to the snapshot if the state is ahead of both log and snapshot. The module's header gives the reason.

@@ -6,6 +6,7 @@
 //! finalized     the log version up to which an operator has finalized upgrades
 //! log/          the write-ahead log, which is the truth
 //! state/        the rows changed since each group's snapshot, which can be rebuilt
+//! stays         the users groups that have left this node, or have come back
 //! clean         the log indexes before which no file holds deleted rows
 //! snapshots/    one directory for each group
 //! models/       trained models, named by the hash of their content
@@ -24,16 +25,13 @@ use prost::Message;
 
 use super::error::StoreError;
 use crate::store::checked_file::{read_checked, write_checked};
-use crate::types::RaftId;
+use crate::types::{NODE_RAFT_ID_BOUND, RaftId};
 
 /// The layout version that this build creates, and the newest that it opens.
 pub const LAYOUT_VERSION: u32 = 1;
 
-/// The bound of Raft ids. JSON numbers carry all smaller ids exactly.
-pub const RAFT_ID_BOUND: RaftId = 1 << 53;
-
 /// The entries that make a node the member that it is. The others, for example buffered events, outlive a member.
-const MEMBER_ENTRIES: [&str; 5] = ["meta", "log", "state", "clean", "snapshots"];
+const MEMBER_ENTRIES: [&str; 6] = ["meta", "log", "state", "stays", "clean", "snapshots"];
 /// The sled database of releases 0.1 and 0.2, once it is set aside.
 const FORMER_STATE: &str = "state.former";
 /// The directory that the entries of a lost member are moved to. It gets its final name once all of them are there.
@@ -166,7 +164,7 @@ impl DataDir {
         &self.path
     }
 
-    /// Returns the node's id in every Raft group.
+    /// Returns the id with which the node registers.
     #[must_use]
     pub fn raft_id(&self) -> RaftId {
         self.raft_id
@@ -303,7 +301,7 @@ fn create_meta(
         version: LAYOUT_VERSION,
         cluster: cluster.to_string(),
         node: node.to_string(),
-        raft_id: rand::random_range(1..RAFT_ID_BOUND),
+        raft_id: rand::random_range(1..NODE_RAFT_ID_BOUND),
         directory: rand::random::<DirectoryId>().to_vec(),
     };
     write_checked(&path.join("meta"), &form.encode_to_vec())?;
@@ -349,7 +347,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path(), "c1", "eu-1").unwrap();
         let (raft_id, id) = (first.raft_id(), first.id());
-        assert!(raft_id > 0 && raft_id < RAFT_ID_BOUND);
+        assert!(raft_id > 0 && raft_id < NODE_RAFT_ID_BOUND);
         assert!(matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::InUse { .. })));
         drop(first);
         let again = open(dir.path(), "c1", "eu-1").unwrap();

@@ -44,6 +44,9 @@ pub enum StoreError {
         /// The reason.
         why: String,
     },
+    /// The group has left this node, or the rows were not fetched from its holders.
+    #[error("the rows are not on this node")]
+    Absent,
     /// The store refuses a row.
     #[error(transparent)]
     Row(#[from] RowError),
@@ -67,6 +70,7 @@ impl StoreError {
             | Self::Database { .. }
             | Self::Damaged { .. }
             | Self::Halted { .. } => ErrorKind::Broken,
+            Self::Absent => ErrorKind::Unavailable,
             Self::Row(_) => ErrorKind::Invalid,
             Self::Codec(error) => error.kind(),
         }

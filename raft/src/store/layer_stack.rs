@@ -75,7 +75,7 @@ impl LayerStack {
 
     fn check_present(&self) -> Result<(), StoreError> {
         match self.is_removed {
-            true => Err(StoreError::Database { what: "read", why: "the group was removed".into() }),
+            true => Err(StoreError::Absent),
             false => Ok(()),
         }
     }

@@ -82,7 +82,8 @@ pub(crate) fn check_row(key: &[u8], value: &[u8]) -> Result<(), RowError> {
 }
 
 /// Returns the first key after every key that begins with `prefix`, or `None` if there is no such key.
-pub(crate) fn first_key_after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+#[must_use]
+pub fn first_key_after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let keep = prefix.iter().rposition(|b| *b != u8::MAX)?;
     let mut end = prefix.get(..=keep)?.to_vec();
     if let Some(last) = end.last_mut() {

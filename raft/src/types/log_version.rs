@@ -40,10 +40,15 @@ impl LogVersion {
     /// Adds a user's head and buckets of events, the command `Expire`, the deadline of an erasure, and the event kind
     /// `undo`.
     pub const TENTH: Self = Self(10);
-    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment.
+    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment. Also the desk's cases,
+    /// complaints, resets, the heads of decision logs, and the cells of the regulator's report.
     pub const ELEVENTH: Self = Self(11);
+    /// Keeps a users group on three nodes. A member has a new Raft id for each stay on its node. Each domain orders
+    /// its own law, and learns while it is alone.
+    pub const TWELFTH: Self = Self(12);
+
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::ELEVENTH;
+    pub const NEWEST: Self = Self::TWELFTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

@@ -15,8 +15,24 @@ use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, Vote
 pub use log_version::LogVersion;
 pub use membership_refusal::MembershipRefusal;
 
-/// A node's id in every Raft group. It is random, non-zero and below 2^53, and is drawn once for each data directory.
+/// A member's id. The lower 53 bits are its node's id, which is random, non-zero, and drawn once for each data
+/// directory. The bits above count the node's earlier stays in the group.
 pub type RaftId = u64;
+
+/// The bound of the ids of nodes. JSON numbers carry all smaller ids exactly.
+pub const NODE_RAFT_ID_BOUND: RaftId = 1 << 53;
+
+/// Returns the id under which a node begins its stay in a group, after `earlier_stays`.
+#[must_use]
+pub fn stay_to_raft_id(node: RaftId, earlier_stays: u32) -> RaftId {
+    node | NODE_RAFT_ID_BOUND.wrapping_mul(earlier_stays.into())
+}
+
+/// Returns the id with which a member's node has registered.
+#[must_use]
+pub fn raft_id_to_node(member: RaftId) -> RaftId {
+    member % NODE_RAFT_ID_BOUND
+}
 
 /// A command in the encoding of its group. It may be personal, so only its length is ever shown.
 #[derive(Clone, PartialEq, Eq)]

@@ -32,7 +32,8 @@ pub struct RawConsole {
     /// A file of mode 0600 or 0640 with the application's secret. Without it, the console is a public client.
     #[schemars(example = &"/etc/bailiwick/console.secret")]
     client_secret_file: Option<PathBuf>,
-    /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`, and Report `reports:read`.
+    /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`, Report `reports:read`,
+    /// Requests `privacy:requests`, and Regulator `audit:read`.
     #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
     /// Further parameters of the login, which some providers need to name the audience.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::PackFile;
-use bailiwick_pages::console::{StaffLogin, StaffView};
+use bailiwick_pages::console::{PageQuery, StaffLogin, StaffView};
 use bailiwick_proto::v1;
 use http::Request;
 use http::header::AUTHORIZATION;
@@ -30,28 +30,46 @@ pub(super) fn check_draft_id(id: &str) -> Result<&str, ConsoleError> {
     is_id.then_some(id).ok_or(ConsoleError::NotFound("draft"))
 }
 
+async fn read_json<A: DeserializeOwned>(body: Body) -> Result<A, ConsoleError> {
+    let body = to_bytes(body, ANSWER_BYTES_MAX).await.map_err(|_| ConsoleError::Broken)?;
+    serde_json::from_slice(&body).map_err(|_| ConsoleError::Broken)
+}
+
+/// Returns the named parameters of a page as a query of the API. Empty ones are left out.
+pub(super) fn select_query(query: &PageQuery, names: &[&str]) -> String {
+    let named = names.iter().filter_map(|name| query.get_key_value(*name));
+    let filled = named.filter(|(_, value)| !value.is_empty());
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(filled).finish()
+}
+
 impl StaffCaller {
-    async fn call<A: DeserializeOwned>(
+    /// Returns the body of a successful answer, unread.
+    pub(super) async fn open_call(
         &self,
         head: http::request::Builder,
         body: Body,
-    ) -> Result<A, ConsoleError> {
+    ) -> Result<Body, ConsoleError> {
         let head = head
             .header(AUTHORIZATION, format!("Bearer {}", self.token))
             .header("x-request-timeout-ms", "30000");
         let request = head.body(body).map_err(|_| ConsoleError::Broken)?;
         let Ok(response) = self.console.api.clone().oneshot(request).await;
         let status = response.status();
-        let body = to_bytes(response.into_body(), ANSWER_BYTES_MAX)
-            .await
-            .map_err(|_| ConsoleError::Broken)?;
         if status.is_success() {
-            return serde_json::from_slice(&body).map_err(|_| ConsoleError::Broken);
+            return Ok(response.into_body());
         }
-        let failure: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let failure: Value = read_json(response.into_body()).await.unwrap_or_default();
         let message = failure.pointer("/error/message").and_then(Value::as_str);
         Err(message
             .map_or(ConsoleError::Broken, |message| ConsoleError::Api(status, message.to_owned())))
+    }
+
+    pub(super) async fn call<A: DeserializeOwned>(
+        &self,
+        head: http::request::Builder,
+        body: Body,
+    ) -> Result<A, ConsoleError> {
+        read_json(self.open_call(head, body).await?).await
     }
 
     /// Gets a path below `/v1/policies/`.

@@ -9,6 +9,7 @@ mod error;
 mod guard;
 mod login;
 mod public_pages;
+mod rights_pages;
 mod sessions;
 mod staff_pages;
 #[cfg(test)]
@@ -59,7 +60,9 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
         staff_renderer: PageRenderer(Arc::new(Semaphore::new(2))),
         public_renderer: PageRenderer(Arc::new(Semaphore::new(1))),
     });
-    let mut private = staff_pages::build_routes().route("/console/logout", post(login::log_out));
+    let mut private = staff_pages::build_routes()
+        .merge(rights_pages::build_routes())
+        .route("/console/logout", post(login::log_out));
     let mut entrance = Router::new()
         .route("/", get(Redirect::to("/console")))
         .route("/console/login", get(login::begin_login))

@@ -12,13 +12,13 @@ use bailiwick_pages::console::{self as pages, PageQuery, StaffView, find_base_ve
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
-use super::api::{StaffCaller, check_draft_id};
+use super::api::{StaffCaller, check_draft_id, select_query};
 use super::{Console, ConsoleError, PageResult};
 
 /// The positions of the ledger that one page of the log covers.
 const LOG_PAGE_POSITIONS: u64 = 200;
 
-type LoggedIn = Extension<StaffCaller>;
+pub(super) type LoggedIn = Extension<StaffCaller>;
 
 pub(super) fn build_routes() -> Router<Arc<Console>> {
     Router::new()
@@ -35,6 +35,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/cluster", get(show_cluster))
         .route("/console/report", get(show_report))
         .route("/console/check", post(check_source))
+        .route("/console/rule", post(write_rule))
         .route("/console/statements", post(forward_statement))
 }
 
@@ -132,10 +133,7 @@ async fn show_cluster(caller: LoggedIn) -> PageResult {
 }
 
 async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
-    let named = ["days", "row"].into_iter().filter_map(|name| query.get_key_value(name));
-    let asked = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(named.filter(|(_, value)| !value.is_empty()))
-        .finish();
+    let asked = select_query(&query, &["days", "row"]);
     let (report, view) = (caller.fetch_report(&asked).await?, caller.fetch_view().await?);
     caller.render(move || pages::render_report(&view, &report, &query)).await
 }
@@ -143,6 +141,10 @@ async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
 async fn check_source(caller: LoggedIn, Json(source): Json<String>) -> PageResult {
     let law = caller.console.read_law()?;
     caller.render(move || pages::render_check(&law, &source)).await
+}
+
+async fn write_rule(caller: LoggedIn, Json(fields): Json<PageQuery>) -> PageResult {
+    caller.render(move || pages::render_new_rule(&fields)).await
 }
 
 /// Hands a signed statement to the API, and answers with the page that shows its result.

@@ -10,7 +10,9 @@ use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
+use bailiwick_proto::v1::audit_server::AuditServer;
 use bailiwick_proto::v1::cluster_server::ClusterServer;
+use bailiwick_proto::v1::desk_server::DeskServer;
 use bailiwick_proto::v1::edges_server::EdgesServer;
 use bailiwick_proto::v1::events_server::EventsServer;
 use bailiwick_proto::v1::imports_server::ImportsServer;
@@ -64,6 +66,8 @@ pub(crate) fn build_routes(
         .add_service(ReportsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ImportsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(PersonServer::new(api.clone()).max_decoding_message_size(most))
+        .add_service(DeskServer::new(api.clone()).max_decoding_message_size(most))
+        .add_service(AuditServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(ItemsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(RowsServer::new(api.clone()).max_decoding_message_size(most))
         .add_service(PoliciesServer::new(api.clone()).max_decoding_message_size(most))

@@ -3,4 +3,5 @@
 pub(crate) mod api;
 mod health;
 mod law;
+mod rights;
 mod services;

@@ -147,6 +147,14 @@ impl Person for GrpcApi {
         Ok(Response::new(self.0.erase(&*get_admitted_request(&request)?).await?))
     }
 
+    async fn complain(&self, request: Request<v1::ComplaintRequest>) -> GrpcResult<v1::Complaint> {
+        self.forward(request).await
+    }
+
+    async fn reset(&self, request: Request<v1::ResetRequest>) -> GrpcResult<v1::ResetResponse> {
+        self.forward(request).await
+    }
+
     async fn get_erasure(
         &self,
         request: Request<v1::GetErasureRequest>,

@@ -1,6 +1,7 @@
 //! The HTTP side of each operation: it makes a message of the path, the query and the body, and JSON of the answer.
 
 mod export;
+mod rights;
 
 use std::sync::Arc;
 
@@ -67,6 +68,18 @@ impl RouterState {
             Operation::GetErasure => {
                 forward!(v1::GetErasureRequest { id: input.path_parameter? } => Erasure)
             }
+            Operation::Complain
+            | Operation::Reset
+            | Operation::FindUser
+            | Operation::ExportUser
+            | Operation::EraseUser
+            | Operation::ListCases
+            | Operation::AnswerCase
+            | Operation::VerifyLog
+            | Operation::ReplayLog
+            | Operation::AuditReport
+            | Operation::CreateProbe
+            | Operation::AuditResidency => self.answer_rights(admitted, input).await,
             Operation::MoveHome => forward!(body MoveRequest => MoveResponse),
             Operation::ResizeVectors => {
                 forward!(body ResizeVectorsRequest => ResizeVectorsResponse)

@@ -1,10 +1,10 @@
-//! The web pages of the public port: the reference at `/docs`, and the files that pages load.
+//! The web pages of the public port: the reference at `/docs`, a user's data at `/me`, and the files that pages load.
 
 use axum::Router;
 use axum::response::{Html, Response};
 use axum::routing::get;
 use bailiwick_pages::reference::render_reference;
-use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind};
+use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind, render_my_data};
 use bytes::Bytes;
 use http::HeaderValue;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
@@ -22,6 +22,7 @@ pub(crate) fn build_routes(shop: Option<Router>) -> Router {
         (CACHE_CONTROL, "public, max-age=3600"),
     ];
     let pages = shop.unwrap_or_default().route("/docs", get(reference));
+    let pages = pages.route("/me", get(Html(Bytes::from(render_my_data()))));
     build_site(pages.route(ROW_SCRIPT.path, get((for_other_sites, ROW_SCRIPT.text))))
 }
 

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use crate::Operation;
 use crate::tests::fake_node::{Rig, rig};
 
-const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read";
+const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
 
 /// Sends a request as a user with all scopes. `expected` is the status, the error's field and a part of its message.
 async fn check(rig: &Rig, call: (&str, &str), body: &str, expected: (u16, &str, &str)) {
@@ -197,6 +197,11 @@ fn good_body(operation: Operation) -> &'static str {
         Operation::RecordEvents => r#"{"events": [{"id": "1", "item": "318", "kind": "view"}]}"#,
         Operation::PutConsent => r#"{"consent": "granted"}"#,
         Operation::Merge => r#"{"token": "x"}"#,
+        Operation::Complain => r#"{"text": "Why?"}"#,
+        Operation::AnswerCase => r#"{"answer": "So."}"#,
+        Operation::FindUser | Operation::ExportUser | Operation::EraseUser => {
+            r#"{"user": "ann", "home": "DE"}"#
+        }
         Operation::PutItems => r#"{"item": "318"}"#,
         Operation::PatchItem => r#"{"available": false}"#,
         Operation::PatchItems => r#"{"item": "318", "available": false}"#,

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::sim::cluster::SimCluster;
@@ -39,23 +40,28 @@ struct GroupProgress {
     leaders: BTreeSet<String>,
     places: BTreeSet<(u64, Vec<u8>)>,
     stale: Vec<String>,
+    /// The number of replicas of a users group.
+    copies: usize,
 }
 
 /// Returns everything that is not healthy yet.
 #[must_use]
 pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
     let mut groups: BTreeMap<String, GroupProgress> = BTreeMap::new();
-    let mut missing = Vec::new();
+    let (mut missing, mut ledgers) = (Vec::new(), BTreeSet::new());
     for node in cluster.nodes.values() {
         let Some(core) = node.core() else {
             missing.push(format!("{} is down", node.name()));
             continue;
         };
+        let view = core.components().control.view();
+        ledgers.extend([view.ledger.fingerprint(), view.shared_ledger.fingerprint()]);
         for group in core.groups().iter() {
             let progress = groups.entry(group.id().to_string()).or_default();
             let leader =
                 group.leader().map_or_else(|| "nobody".to_owned(), |(_, name)| name.to_string());
             progress.leaders.insert(leader);
+            progress.copies += usize::from(group.id().pinned_to().is_some());
             let state = group.reader().applied_state();
             progress.places.insert((state.applied_index(), state.hash.to_bytes()));
             if group.staleness().is_none_or(|age| age > STALENESS_MAX) {
@@ -66,6 +72,7 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
     missing.extend(
         groups.into_iter().filter_map(|(group, progress)| progress.describe_disagreement(&group)),
     );
+    missing.extend((ledgers.len() > 1).then(|| format!("there are {} ledgers", ledgers.len())));
     for (domain, router) in &cluster.routers {
         let pending = router.unready_reasons();
         if !pending.is_empty() {
@@ -78,10 +85,18 @@ pub fn find_unhealthy(cluster: &SimCluster) -> Vec<String> {
 impl GroupProgress {
     fn describe_disagreement(&self, group: &str) -> Option<String> {
         let led = self.leaders.len() == 1 && !self.leaders.contains("nobody");
-        if led && self.places.len() == 1 && self.stale.is_empty() {
+        if led
+            && self.places.len() == 1
+            && self.stale.is_empty()
+            && self.copies <= DOMAIN_VOTERS_MAX
+        {
             return None;
         }
         let places: Vec<u64> = self.places.iter().map(|(index, _)| *index).collect();
-        Some(format!("{group}: led by {:?}, at {places:?}, stale {:?}", self.leaders, self.stale))
+        let copies = self.copies;
+        Some(format!(
+            "{group}: {copies} copies, led by {:?}, at {places:?}, stale {:?}",
+            self.leaders, self.stale
+        ))
     }
 }

@@ -25,7 +25,7 @@ impl SimCluster {
         group: &GroupId,
     ) -> Result<Arc<RaftGroup>, SimError> {
         let found = self.find_node(node)?.core().and_then(|core| core.groups().get(group));
-        found.cloned().ok_or_else(|| SimError::Component(format!("{node} does not run {group}")))
+        found.ok_or_else(|| SimError::Component(format!("{node} does not run {group}")))
     }
 
     /// Asks the leader of a group to hand it over, as soon as `heir` votes.

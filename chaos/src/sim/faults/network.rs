@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use bailiwick_core::ids::NodeName;
+
 use bailiwick_testkit::network::LinkFaults;
 use rand::Rng as _;
 
 use super::{FaultInjector, FaultKind, SimCluster};
+use crate::sim::wire::SimLinks;
 
 /// Returns the normal state of links, which have a little delay.
 #[must_use]
@@ -14,6 +17,20 @@ pub fn normal_link_faults() -> LinkFaults {
         delay_min: Duration::from_micros(100),
         delay_max: Duration::from_millis(4),
         ..LinkFaults::default()
+    }
+}
+
+/// Cuts all links between a domain and the others.
+pub(in crate::sim) fn cut_off_domain(
+    links: &SimLinks,
+    processes: &[(NodeName, String)],
+    domain: &str,
+) {
+    for (one, at) in processes {
+        for (other, _) in processes.iter().filter(|(_, there)| (at == domain) != (there == domain))
+        {
+            links.cut(one, other);
+        }
     }
 }
 

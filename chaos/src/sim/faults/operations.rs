@@ -13,6 +13,7 @@ use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
+use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep};
 
 use super::{DataLoss, FaultInjector, SimCluster, SimError};
@@ -69,7 +70,7 @@ impl FaultInjector {
         nodes.rotate_left(self.dice.random_range(0..3));
         let [(_, first), ..] = &nodes;
         for group in first.groups().users_groups() {
-            cluster.hand_over(group).await?;
+            cluster.hand_over(&group).await?;
         }
         Ok(nodes)
     }
@@ -87,6 +88,27 @@ impl FaultInjector {
         self.demand(rests, format!("{name} is drained, and leads"));
         self.wait_duration().await;
         give_order(&other, Action::Resume(name.to_string())).await
+    }
+
+    /// Drains nodes until their groups have gone or are on their way, and lets them work again.
+    pub(super) async fn move_groups(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
+        let mut names = Vec::from_iter(cluster.nodes_in("eu").map(|node| node.name().to_string()));
+        names.shuffle(&mut self.dice);
+        names.truncate(self.dice.random_range(1..3));
+        for action in [Action::Drain, Action::Resume] {
+            let running = cluster.nodes_in("eu").find_map(|node| node.core().cloned());
+            let running = running.ok_or_else(|| SimError::Component("eu is down".into()))?;
+            for name in &names {
+                give_order(&running, action(name.clone())).await?;
+            }
+            drop(running);
+            self.wait_duration().await;
+            match self.dice.random() {
+                true => self.power_cut(cluster).await?,
+                false => self.wait_duration().await,
+            }
+        }
+        Ok(())
     }
 
     /// Returns false if acknowledged events wait on one of the nodes. No other disk has those.

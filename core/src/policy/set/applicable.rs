@@ -90,7 +90,9 @@ pub struct ApplicableLaw {
 }
 
 impl ApplicableLaw {
-    pub(crate) fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
+    /// Returns the law between two places that are resolved already.
+    #[must_use]
+    pub fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
         Self {
             policy: Arc::new(home.to_policy().meet(&location.to_policy())),
             packs: collect_pack_refs(&home, &location),

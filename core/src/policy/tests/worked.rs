@@ -30,7 +30,12 @@ fn each_step_names_its_rules() {
     let sentence = "For people below 18 or not estimated to be older, on social networks and very large platforms: \
         a profile needs a parent's consent; without it, a list may use only the followed sources.";
     assert_eq!((rule.text.as_str(), rule.status), (sentence, LegalStatus::Disputed));
-    assert!(steps[5].rules.iter().any(|rule| rule.text == "Data may go to uk, until 2031-12-27."));
+    assert!(
+        steps[5]
+            .rules
+            .iter()
+            .any(|rule| rule.text == "Data may go to the United Kingdom, until 2031-12-27.")
+    );
     assert_eq!(
         steps[7].findings,
         ["a view: aggregate", "a like: linked@eu", "a follow: linked@eu"]

@@ -1,6 +1,7 @@
 //! Each entry of a pack as a sentence.
 
 use super::variants::describe_variant;
+use crate::places::{name_country, name_domain};
 use crate::policy::{
     AgeAssurance, AgeBound, DomainSet, LegalSource, LegalStatus, LimitKind, LimitValues,
     ListPurpose, PackFile, PackRef, PackTransfer, ProcessingBasis, ResolvedRule, RuleConditions,
@@ -69,7 +70,7 @@ impl PackFile {
         let age = self.consent_age()?;
         let lowest = age
             .lowest
-            .map(|lowest| format!(" Child packs may lower that to {lowest}."))
+            .map(|lowest| format!(" Places within it may lower that to {lowest}."))
             .unwrap_or_default();
         Some(self.make_sentence(
             format!("A child consents alone from the age of {}.{lowest}", age.years),
@@ -114,16 +115,19 @@ fn describe_rule(conditions: &RuleConditions, terms: &RuleTerms) -> String {
     clauses.extend(terms.without.map(|cap| format!("{unmet}, {}", describe_cap(cap))));
     let met = if clauses.is_empty() { "" } else { "at best, " };
     clauses.extend(terms.at_most.map(|cap| format!("{met}{}", describe_cap(cap))));
-    clauses.extend(
-        terms.diversity_floor.map(|floor| format!("a list has a diversity of at least {floor}")),
-    );
+    clauses.extend(terms.diversity_floor.map(|floor| {
+        format!(
+            "the items of a list differ by at least {floor}, where 0 is alike and 0.5 unrelated"
+        )
+    }));
     clauses.extend(terms.local_share.0.iter().map(|(origin, share)| {
+        let origin = name_country(origin).map_or(origin.to_string(), |_| name_domain(origin));
         format!("a share of at least {share} of a list comes from {origin}")
     }));
     if !terms.duties.is_empty() {
         clauses.push(format!(
-            "the operator's duties are {}",
-            join_words(terms.duties.iter().map(String::as_str))
+            "the operator must also see to “{}”",
+            Vec::from_iter(terms.duties.iter().map(String::as_str)).join("”, “")
         ));
     }
     format!("{}: {}.", describe_conditions(conditions), clauses.join("; "))
@@ -203,7 +207,8 @@ fn describe_limits(values: &LimitValues) -> String {
 
 fn describe_transfer(transfer: &PackTransfer) -> String {
     let (DomainSet::Only(named) | DomainSet::AllExcept(named)) = &transfer.to;
-    let names = join_words(named.iter().map(|domain| domain.as_str()));
+    let names = Vec::from_iter(named.iter().map(|domain| name_domain(domain.as_str())));
+    let names = join_words(names.iter().map(String::as_str));
     let until = transfer.until.map(|last| format!(", until {last}")).unwrap_or_default();
     match (&transfer.to, named.is_empty()) {
         (DomainSet::Only(_), true) => "Data stay in their own domain.".to_owned(),

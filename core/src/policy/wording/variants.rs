@@ -38,13 +38,13 @@ pub fn describe_variant(variant: AlgorithmVariant) -> VariantWords {
             "The newest from the creators you follow.",
         ),
         AlgorithmVariant::SessionOnly => {
-            ("Session only", "a list may use only the session", "Ranked by this visit alone.")
+            ("Session only", "a list may use the session only", "Ranked by this visit alone.")
         }
         AlgorithmVariant::Contextual => {
-            ("Context only", "a list may use only the request", "Ranked without your profile.")
+            ("Context only", "a list may use the context only", "Ranked without your profile.")
         }
         AlgorithmVariant::PopularK => {
-            ("Popular items", "a list may use only popularity", "Ranked without your profile.")
+            ("Popular items", "a list shows only popular items", "Ranked without your profile.")
         }
         AlgorithmVariant::Editorial => (
             "Editors' choice",

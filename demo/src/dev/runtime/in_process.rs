@@ -53,6 +53,7 @@ impl InProcessCluster {
     /// Stops the routers first, so that none sends requests to a node that is stopping.
     pub(in crate::dev) async fn stop(self, grace: Duration) {
         join_all(self.routers.into_iter().map(|router| router.stop(grace / 4))).await;
+        join_all(self.nodes.iter().map(|node| node.hand_in_counts(grace / 4))).await;
         join_all(self.nodes.into_iter().map(|node| node.stop(grace / 2))).await;
     }
 }

@@ -1,11 +1,13 @@
 //! The steps of the law. They retell the node's decision; the shop decides nothing, and only looks up citations.
 
-use bailiwick_core::policy::{ApplicableLaw, ClosedEnum as _, RequestFacts, Service, Signal};
+use bailiwick_core::policy::{
+    ApplicableLaw, ClosedEnum as _, RequestFacts, Service, Signal, StepTopic, describe_reason,
+};
 use bailiwick_pages::shop::LawStep;
 use bailiwick_proto::v1;
 
 use super::visit::ShopVisit;
-use super::wording::{StepTopic, describe_reason, name_domain, name_place, name_signal};
+use super::wording::{name_domain, name_place, name_signal};
 
 pub(super) fn explain_steps(
     visit: &ShopVisit<'_>,

@@ -8,17 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::placement::{self, NodeLocation};
+use bailiwick_core::placement::{self, GroupMembers, NodeLocation};
+use bailiwick_proto::peer::Hello;
 use bailiwick_raft::adapter::membership_guard::MembershipRefusal;
 use bailiwick_raft::mutant::{Mutant, is_planted};
-use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId};
+use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId, raft_id_to_node};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+use tokio::time::{MissedTickBehavior, interval_at, timeout};
 
 use super::bootstrap::log_version_of;
-use super::{HEALTHY_AGE_MAX, PeerStatuses, RaftGroup};
-use crate::control::{ControlState, ControlView};
+use super::holders::{HolderPlan, HolderPlanner};
+use super::{ClockMonitor, HEALTHY_AGE_MAX, PeerStatuses, RaftGroup, RaftGroups};
+use crate::control::{ControlState, ControlView, NodeRecord};
 use upgrade_hold::UpgradeHold;
 
 /// The interval at which the leader compares members and placement.
@@ -45,81 +47,138 @@ enum MembershipChange {
 pub struct MembershipKeeper {
     pub(crate) control: Arc<ControlState>,
     pub(crate) statuses: Arc<PeerStatuses>,
+    pub(crate) groups: RaftGroups,
     pub(crate) own: GroupMember,
     pub(crate) upgrade: Arc<UpgradeHold>,
-    /// A voter that is silent for this long gives its vote to a node that can take it.
-    pub(crate) absence_max: Duration,
-    pub(crate) started_at: Instant,
+    pub(crate) planner: Arc<HolderPlanner>,
+    pub(crate) clock: Arc<ClockMonitor>,
 }
 
 impl MembershipKeeper {
     /// Runs for one group until it is cancelled.
     pub async fn run(self: Arc<Self>, group: Arc<RaftGroup>) {
-        let mut ticks = interval_at(self.started_at, CHECK_INTERVAL);
+        let mut ticks = interval_at(self.planner.started_at, CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            ticks.tick().await;
-            if !group.is_leader() {
-                if self.own.log_version > LogVersion::FIRST {
-                    group.relieve_first_release(&self.statuses).await;
-                }
-                continue;
+            tokio::select! {
+                biased;
+                _ = ticks.tick() => {}
+                () = self.statuses.stays_changed.notified(), if group.is_leader() => {}
             }
-            let view = self.control.view();
-            if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
-                group.hand_over(|heir| !view.should_rest(heir)).await;
-            }
-            let membership = current_membership(&group);
-            let wanted = self.target_membership(&group, &view, &membership);
-            let step = plan_change(&wanted, &membership, &caught_up_members(&group));
-            if let Some(step) = step.filter(|_| group.is_leader()) {
-                apply_change(&group, step).await;
+            if group.is_leader() {
+                self.take_step(&group).await;
+            } else if self.own.log_version > LogVersion::FIRST {
+                group.relieve_first_release(&self.statuses).await;
             }
         }
     }
 
+    async fn take_step(&self, group: &RaftGroup) {
+        let view = self.control.view();
+        if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
+            group.hand_over(|heir| !view.should_rest(heir)).await;
+        }
+        let (membership, caught_up) = (current_membership(group), caught_up_members(group));
+        let is_spread = group.id().pinned_to().is_some()
+            && LogVersion::of_membership(&membership) >= LogVersion::TWELFTH;
+        let plan = is_spread.then(|| self.planner.plan_holders(&view));
+        let wanted = self.target_membership(group, &view, &membership, plan.as_ref());
+        match (plan_change(&wanted, &membership, &caught_up), plan) {
+            _ if !group.is_leader() => {}
+            (Some(step), _) => apply_change(group, step).await,
+            (None, Some(plan)) => self.pass_lead(group, &plan, &wanted, &caught_up).await,
+            (None, None) => {}
+        }
+    }
+
+    /// Hands a group to a holder if this node should be none, or to its first holder if this node leads too many.
+    async fn pass_lead(
+        &self,
+        group: &RaftGroup,
+        plan: &HolderPlan,
+        wanted: &TargetMembership,
+        caught_up: &BTreeSet<RaftId>,
+    ) {
+        let (holders, own) = (plan.holders_of(group.id()), self.own.node_id());
+        let leads = self.groups.users_groups().filter(|group| group.is_leader()).count();
+        let heirs = match plan.is_holder(group.id(), &own) {
+            true if leads <= plan.leads_max => return,
+            true => holders.get(..1).unwrap_or_default(),
+            false => holders,
+        };
+        let view = self.control.view();
+        let is_fit = |heir: &NodeId| {
+            heirs.iter().any(|site| site.node_id() == *heir)
+                && wanted.nodes.get(heir).is_some_and(|node| caught_up.contains(&node.raft_id))
+                && self.clock.is_peer_right(heir)
+                && !view.should_rest(heir)
+        };
+        group.hand_over(is_fit).await;
+    }
+
+    /// With a `plan`, only the holders are members. Without one, all nodes are that may hold the group.
     fn target_membership(
         &self,
         group: &RaftGroup,
         view: &ControlView,
         now: &Membership,
+        plan: Option<&HolderPlan>,
     ) -> TargetMembership {
-        let (sites, own) = (view.sites(), self.own.node_id());
-        let is_absent = |node: &NodeId| {
-            *node != own
-                && group.mesh.last_heard(node).unwrap_or(self.started_at).elapsed()
-                    > self.absence_max
-        };
-        let is_resting = |node: &NodeId| view.should_rest(node) || is_absent(node);
-        let members = placement::choose_members(group.id(), &sites);
-        let nodes = members.voters.iter().chain(&members.learners).filter_map(|name| {
+        let own = self.own.node_id();
+        let sites = plan.map_or_else(|| view.sites(), |plan| plan.holders_of(group.id()).to_vec());
+        let is_resting = |node: &NodeId| self.planner.is_resting(view, node);
+        let mut voters = choose_voters(group.id(), &sites, is_resting, now.voter_ids().count());
+        let GroupMembers { voters: mut names, learners } =
+            placement::choose_members(group.id(), &sites);
+        names.extend(learners);
+        // A leader that must leave votes until it has handed over. Otherwise the group would wait for an election.
+        if plan.is_some() && view.nodes.contains_key(&own) && names.insert(own.clone()) {
+            voters.insert(own);
+        }
+        let nodes = names.iter().filter_map(|name| {
             let node = view.nodes.get(name)?;
-            let stated = match *name == own {
-                true => Some((self.own.log_version, self.upgrade.is_held())),
-                false => self
-                    .statuses
-                    .read_hello(name, |hello, _| (log_version_of(hello), hello.holds_upgrade)),
+            let raft_id = match plan {
+                Some(_) => self.find_stay(group.id(), now, node)?,
+                None => node.raft_id,
             };
-            let (log_version, holds_upgrade) =
-                (stated.map(|(version, _)| version), stated.is_some_and(|(_, holds)| holds));
-            Some((
-                name.clone(),
-                TargetNode {
-                    raft_id: node.raft_id,
-                    site: node.site.clone(),
-                    log_version,
-                    holds_upgrade,
-                },
-            ))
+            Some((name.clone(), self.describe_node(node, raft_id)))
         });
-        let retired = now.nodes().filter(|(id, member)| {
-            view.ledger.retired_ids(&member.node_id()).any(|former| former == **id)
-                && (view.nodes.contains_key(&member.node_id()) || !is_planted(Mutant::KeepRemoved))
+        let leaving = now.nodes().filter(|(id, member)| {
+            let node = member.node_id();
+            let is_registered = view.nodes.contains_key(&node);
+            let is_retired = view.ledger.retired_ids(&node).any(|it| it == raft_id_to_node(**id));
+            is_retired && (is_registered || !is_planted(Mutant::KeepRemoved))
+                || is_registered && plan.is_some()
         });
-        TargetMembership {
-            voters: choose_voters(group.id(), &sites, is_resting, now.voter_ids().count()),
-            nodes: nodes.collect(),
-            retired: retired.map(|(id, _)| *id).collect(),
+        let leaving = leaving.map(|(id, _)| *id).collect();
+        let mut wanted = TargetMembership { voters, nodes: nodes.collect(), may_leave: leaving };
+        let domestic = view
+            .nodes
+            .values()
+            .filter(|node| plan.is_some() && node.site.domain == self.own.domain);
+        domestic.for_each(|node| wanted.wait_for_upgrade(&self.describe_node(node, node.raft_id)));
+        wanted
+    }
+
+    /// Returns the Raft id of a node's latest stay. `None` until the node is ready to receive the group.
+    fn find_stay(&self, group: &GroupId, now: &Membership, node: &NodeRecord) -> Option<RaftId> {
+        let read = |hello: &Hello, _| hello.stays.get(&group.to_string()).copied();
+        let offered = self.statuses.read_hello(&node.site.node_id(), read).flatten();
+        let known = now.nodes().map(|(id, _)| *id).chain(offered);
+        known.filter(|id| raft_id_to_node(*id) == node.raft_id).max()
+    }
+
+    fn describe_node(&self, node: &NodeRecord, raft_id: RaftId) -> TargetNode {
+        let read = |hello: &Hello, _| (log_version_of(hello), hello.holds_upgrade);
+        let stated = match node.site.node_id() == self.own.node_id() {
+            true => Some((self.own.log_version, self.upgrade.is_held())),
+            false => self.statuses.read_hello(&node.site.node_id(), read),
+        };
+        TargetNode {
+            raft_id,
+            site: node.site.clone(),
+            log_version: stated.map(|(version, _)| version),
+            holds_upgrade: stated.is_some_and(|(_, holds)| holds),
         }
     }
 }
@@ -165,8 +224,17 @@ fn caught_up_members(group: &RaftGroup) -> BTreeSet<RaftId> {
 struct TargetMembership {
     voters: BTreeSet<NodeId>,
     nodes: BTreeMap<NodeId, TargetNode>,
-    /// The members whose ids the registry has replaced or removed.
-    retired: BTreeSet<RaftId>,
+    /// The members that go unless `nodes` has them. Others may only be slow to register.
+    may_leave: BTreeSet<RaftId>,
+}
+
+impl TargetMembership {
+    /// Keeps the log at a version that another node applies. It reads the group's rows, and may hold the group next.
+    fn wait_for_upgrade(&mut self, other: &TargetNode) {
+        for node in self.nodes.values_mut() {
+            node.holds_upgrade |= other.holds_upgrade || other.log_version < node.log_version;
+        }
+    }
 }
 
 /// A node that should be a member.
@@ -192,9 +260,12 @@ fn plan_change(
     }
     // A member that has not registered is not removed. It may only be slow to start.
     let is_known = |(id, member): (&RaftId, &&GroupMember)| {
-        wanted.nodes.contains_key(&member.node_id()) || wanted.retired.contains(id)
+        wanted.nodes.contains_key(&member.node_id()) || wanted.may_leave.contains(id)
     };
-    if !members.iter().all(is_known) {
+    // The present holders stay until each new one is ready to receive the group.
+    if !members.iter().all(is_known)
+        || !wanted.voters.iter().all(|it| wanted.nodes.contains_key(it))
+    {
         return None;
     }
     let voters: BTreeSet<RaftId> =

@@ -19,7 +19,7 @@ fn want(nodes: &[(&str, u64)]) -> TargetMembership {
     };
     let nodes: BTreeMap<NodeId, TargetNode> =
         nodes.iter().map(|(name, id)| (site(name).node_id(), node(name, *id))).collect();
-    TargetMembership { voters: nodes.keys().cloned().collect(), nodes, retired: BTreeSet::new() }
+    TargetMembership { voters: nodes.keys().cloned().collect(), nodes, may_leave: BTreeSet::new() }
 }
 
 fn have(voters: &[u64], nodes: &[(&str, u64)]) -> Membership {
@@ -89,6 +89,28 @@ fn a_change_of_voters_that_stopped_half_way_is_finished() {
 /// A rolling upgrade: the log gets its new version once the last member can apply it. From then on, no node of the
 /// older release may join.
 #[test]
+fn the_log_version_waits_for_a_node_that_does_not_hold_the_group() {
+    let nodes = [("eu-west-1", 1)];
+    let before = GroupMember::new(site("eu-west-1"), LogVersion::ELEVENTH);
+    let now = Membership::new(vec![[1].into()], BTreeMap::from([(1, before)])).unwrap();
+    for (log_version, holds_upgrade, rises) in [
+        (Some(LogVersion::NEWEST), false, true),
+        (Some(LogVersion::NEWEST), true, false),
+        (Some(LogVersion::ELEVENTH), false, false),
+        (None, false, false),
+    ] {
+        let mut wanted = want(&nodes);
+        wanted.wait_for_upgrade(&TargetNode {
+            raft_id: 2,
+            site: site("eu-west-2"),
+            log_version,
+            holds_upgrade,
+        });
+        assert_eq!(raise_log_version(&wanted, &now).is_some(), rises, "{log_version:?}");
+    }
+}
+
+#[test]
 fn the_log_version_rises_when_all_members_are_upgraded() {
     let nodes = [("eu-west-1", 1), ("eu-west-2", 2)];
     let mut wanted = want(&nodes);
@@ -123,7 +145,7 @@ fn the_log_version_rises_when_all_members_are_upgraded() {
 fn a_removed_node_loses_its_vote_and_then_its_place() {
     let now = have(&[1, 2, 3], &[("eu-west-1", 1), ("eu-west-2", 2), ("eu-west-3", 3)]);
     let wanted =
-        TargetMembership { retired: [3].into(), ..want(&[("eu-west-1", 1), ("eu-west-2", 2)]) };
+        TargetMembership { may_leave: [3].into(), ..want(&[("eu-west-1", 1), ("eu-west-2", 2)]) };
     let (steps, _) = settle(&wanted, now);
     assert_eq!(
         steps,
@@ -143,4 +165,18 @@ fn a_node_that_should_rest_keeps_its_vote_only_if_nobody_can_take_it() {
     assert_eq!(voters("w-1 w-2 w-3", 3), "w-1 w-2 w-3");
     assert_eq!(voters("w-2 w-3", 3), "w-2 w-3", "two survivors both keep each write");
     assert_eq!(voters("w-1 w-2", 1), "w-2");
+}
+
+#[test]
+fn a_group_keeps_its_three_voters_until_the_new_holder_has_it() {
+    let before = [("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-1", 3)];
+    let mut wanted = want(&[("eu-west-1", 1), ("eu-west-2", 2), ("eu-north-2", 4)]);
+    wanted.may_leave.insert(3);
+    let offer = wanted.nodes.remove_entry(&site("eu-north-2").node_id());
+    assert_eq!(settle(&wanted, have(&[1, 2, 3], &before)).0, []);
+
+    wanted.nodes.extend(offer);
+    let (steps, end) = settle(&wanted, have(&[1, 2, 3], &before));
+    assert!(matches!(steps[0], MembershipChange::AddLearner(4, _)), "{steps:?}");
+    assert_eq!(Vec::from_iter(end.nodes().map(|(id, _)| *id)), [1, 2, 4]);
 }

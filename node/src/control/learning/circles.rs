@@ -7,12 +7,15 @@ use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{
-    AdoptModel, CircleCommand, ClaimRun, DomainLearning, ModelManifest, StartLearning, StopRun,
+    AdoptModel, CircleCommand, ClaimRun, DomainLearning, LearningRun, ModelManifest, StartLearning,
+    StopRun,
 };
 use bailiwick_raft::store::machine::StateView;
 
 use super::shared_rows::read_shared_rows;
-use super::{ChangeResult, adopt_shared_row, check_text, is_training, models, privacy, runs};
+use super::{
+    ChangeResult, adopt_shared_row, check_text, is_training, models, needs_control, privacy, runs,
+};
 use crate::control::machine::{ControlKey, put_row, read_row};
 
 /// One command at work on the rows of all domains. After a refusal the rows are thrown away.
@@ -51,6 +54,26 @@ pub(in crate::control) fn apply_circle_command<'a>(
     })
 }
 
+/// Returns the learning of a domain that is alone, after one of its actions. A new run replaces one that needs `control`.
+pub(crate) fn apply_alone(
+    before: &DomainLearning,
+    proposer: &NodeId,
+    action: &Action,
+    at_ms: i64,
+) -> Result<DomainLearning, String> {
+    let domain = proposer.domain.to_string();
+    let mut row = DomainLearning { domain: domain.clone(), ..before.clone() };
+    row.run.take_if(|run| matches!(action, Action::Start(_)) && needs_control(run));
+    let mut change = CircleChange { rows: [(domain, row)].into(), proposer, at_ms };
+    change.apply_action(action)?;
+    let after = change.own_row()?.clone();
+    let is_of_run = after.run != before.run || after.privacy != before.privacy;
+    if is_of_run && after.run.as_ref().is_some_and(needs_control) {
+        return Err("this run needs the other domains".into());
+    }
+    Ok(DomainLearning { home_revision: before.home_revision + 1, ..after })
+}
+
 impl CircleChange<'_> {
     pub(super) fn apply_action(&mut self, action: &Action) -> ChangeResult {
         let at_ms = self.at_ms;
@@ -70,6 +93,7 @@ impl CircleChange<'_> {
                 self.change_as_coordinator(|row| runs::record_candidate(row, model, at_ms))
             }
             Action::Stop(stop) => self.stop_run(stop),
+            Action::Resume(alone) => self.resume_learning(alone),
             Action::Adopt(adopt) => self.adopt_model(adopt),
             Action::RollBack(back) => self.roll_back_model(&back.from),
             Action::Release(release) => {
@@ -98,6 +122,30 @@ impl CircleChange<'_> {
         self.rows
             .get_mut(self.proposer.domain.as_str())
             .ok_or_else(|| "the signing domain is not registered".into())
+    }
+
+    /// Takes over what the signer did alone. With a copy of another circle's run it could steer that circle.
+    fn resume_learning(&mut self, alone: &DomainLearning) -> ChangeResult {
+        let (own, at_ms) = (self.proposer.domain.to_string(), self.at_ms);
+        let row = self.own_row()?;
+        if alone.home_revision <= row.home_revision {
+            return Ok(());
+        }
+        let is_own = |run: &LearningRun| {
+            !is_training(run)
+                || run.terms.as_ref().is_some_and(|terms| terms.domains == [own.as_str()])
+        };
+        let is_newer = |run: &LearningRun| {
+            row.run
+                .as_ref()
+                .is_none_or(|known| known.run == run.run || known.started_ms < run.started_ms)
+        };
+        if let Some(run) = alone.run.clone().filter(|run| is_own(run) && is_newer(run)) {
+            row.run = Some(run);
+        }
+        privacy::merge_plain_runs(row, alone, at_ms);
+        (row.models, row.home_revision) = (alone.models.clone(), alone.home_revision);
+        Ok(())
     }
 
     /// Any domain may start a run. Each domain of the circle holds its terms against the law before it takes part.

@@ -9,11 +9,12 @@ mod privacy;
 mod runs;
 mod shared_rows;
 
+pub(crate) use circles::apply_alone;
 pub(super) use circles::apply_circle_command;
 pub(crate) use models::{list_manifests, remove_model};
 pub use options::{OptionOutOfBounds, check_options};
 pub use privacy::{cost_of_run, recent_privacy_costs, total_privacy_cost};
-pub(crate) use runs::{is_automatic, is_running, is_training};
+pub(crate) use runs::{is_automatic, is_running, is_training, needs_control};
 pub(super) use shared_rows::{adopt_shared_row, apply_shared_command};
 
 /// The outcome of a change: nothing, or the reason why it is refused.

@@ -56,16 +56,30 @@ pub(super) fn record_privacy_cost(
     if spent.rho.is_some_and(|rho| !rho.is_finite() || rho <= 0.0) {
         return Err("rho must be finite and above 0".into());
     }
+    add_entry(state, PrivacySpent { run: spend.run.clone(), at_ms, ..spent }, at_ms);
+    Ok(())
+}
+
+/// Adds the runs that a domain made alone. They had no noise, and so no budget.
+pub(super) fn merge_plain_runs(state: &mut DomainLearning, alone: &DomainLearning, at_ms: i64) {
+    let entries = alone.privacy.iter().flat_map(|ledger| &ledger.spent);
+    for spent in entries.filter(|spent| spent.rho.is_none() && is_recent(spent, at_ms)) {
+        if state.privacy.as_ref().is_none_or(|known| !known.spent.contains(spent)) {
+            add_entry(state, spent.clone(), at_ms);
+        }
+    }
+}
+
+fn add_entry(state: &mut DomainLearning, spent: PrivacySpent, at_ms: i64) {
     let ledger = state.privacy.get_or_insert_default();
     ledger.spent.retain(|spent| is_recent(spent, at_ms));
-    ledger.spent.push(PrivacySpent { run: spend.run.clone(), at_ms, ..spent });
+    ledger.spent.push(spent);
     if ledger.spent.len() > ENTRIES_MAX {
         let oldest = ledger.spent.remove(0);
         if let (Some(next), Some(rho)) = (ledger.spent.first_mut(), oldest.rho) {
             next.rho = Some(next.rho.unwrap_or_default() + rho);
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -21,6 +21,12 @@ pub(crate) fn is_training(run: &LearningRun) -> bool {
     is_running(run) && run.candidate.is_none()
 }
 
+/// Returns whether a run trains with other domains, or spends the privacy budget. A domain alone can do neither.
+pub(crate) fn needs_control(run: &LearningRun) -> bool {
+    let is_joint = run.terms.as_ref().is_none_or(|terms| terms.domains.len() != 1);
+    is_training(run) && (is_joint || run.options.unwrap_or_default().epsilon.is_some())
+}
+
 /// Returns whether the schedule started a run. A run that a person starts replaces it.
 pub(crate) fn is_automatic(run: &LearningRun) -> bool {
     run.options.unwrap_or_default().automatic

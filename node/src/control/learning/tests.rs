@@ -8,7 +8,7 @@ use bailiwick_proto::store::{
     StoredCircleTerms,
 };
 
-use super::circles::CircleChange;
+use super::circles::{CircleChange, apply_alone};
 use crate::learning::default_options;
 
 struct ThreeDomains(BTreeMap<String, DomainLearning>);
@@ -121,4 +121,36 @@ fn a_person_s_run_replaces_an_automatic_one_and_no_other() {
     ]
     .map(|action| domains.is_accepted("eu/a", &action));
     assert_eq!(accepted, [true, true, false, true, false, false, false]);
+}
+
+#[test]
+fn a_domain_alone_replaces_a_joint_run_and_control_takes_its_model_once() {
+    let mut domains = ThreeDomains::new();
+    assert!(domains.is_accepted("us/a", &start(1, "eu+us")));
+    let apply =
+        |row: &DomainLearning, action| apply_alone(row, &"eu/a".parse().unwrap(), &action, 2);
+    assert_eq!(
+        apply(&domains.0["eu"], claim(1, 0)).unwrap_err(),
+        "this run needs the other domains"
+    );
+    let actions = [start(2, "eu"), claim(2, 0), finish(2), adopt(2)];
+    let alone = actions
+        .into_iter()
+        .try_fold(domains.0["eu"].clone(), |row, action| apply(&row, action))
+        .unwrap();
+    assert!(domains.is_accepted("eu/b", &Action::Resume(alone.clone())));
+    assert_eq!(domains.list_active(), [Some(2), None, None]);
+    for action in [start(3, "eu"), claim(3, 0), finish(3), adopt(3), Action::Resume(alone)] {
+        assert!(domains.is_accepted("eu/a", &action));
+    }
+    assert_eq!(domains.list_active(), [Some(3), None, None]);
+}
+
+#[test]
+fn a_domain_that_comes_back_can_not_join_another_circle_s_run() {
+    let mut domains = ThreeDomains::new();
+    assert!(domains.is_accepted("eu/a", &start(1, "eu")));
+    let copy = DomainLearning { home_revision: 1, ..domains.0["eu"].clone() };
+    assert!(domains.is_accepted("us/a", &Action::Resume(copy)));
+    assert!(!domains.is_accepted("us/a", &claim(1, 0)));
 }

@@ -85,7 +85,7 @@ fn records_that_trickle_in_share_their_syncs() {
     let dir = tempfile::tempdir().unwrap();
     let (queue, records) = mpsc::channel(QUEUE_RECORDS_MAX);
     let (writer, began) = (DecisionLogWriter::open(dir.path()).unwrap(), Instant::now());
-    let writing = thread::spawn(move || writer.run(records));
+    let writing = thread::spawn(move || writer.run(records, &watch::Sender::new(0)));
     for n in 0..100 {
         queue.try_send(record(n)).unwrap();
         thread::sleep(Duration::from_millis(1));

@@ -42,8 +42,7 @@ pub async fn maintain_checkpoints(learning: Arc<FederatedLearning>) {
         if let Some(pending) = learning.checkpoints.unsent_checkpoint() {
             learning.replicate_checkpoint(&pending).await;
         }
-        // Before the view is first confirmed, it may name a checkpoint of long ago.
-        let confirmed = learning.control_group().is_ok_and(|group| group.staleness().is_some());
+        let confirmed = learning.order.was_view_confirmed();
         let named =
             learning.checkpoints.retained_files(learning.lawful_run().filter(is_training).as_ref());
         if !confirmed || kept.as_ref() == Some(&named) {

@@ -29,7 +29,6 @@ use crate::learning::coordinator::privacy_budget::BudgetTracker;
 use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
 use crate::learning::{ItemNumbering, training_options};
 use crate::models::ModelFile;
-use crate::users::read::read_counts;
 
 /// Time between two sessions of a run.
 const SESSION_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -116,7 +115,7 @@ impl RunCoordinator {
                 }
                 Err(SessionError::TooFewPeople) => {
                     self.run.lacks_people = true;
-                    return Err(Failure::new(ErrorKind::Unavailable, self.describe_lack()));
+                    return Err(Failure::new(ErrorKind::Unavailable, self.describe_lack().await));
                 }
                 Err(SessionError::ParticipantLost(lost)) => {
                     self.handle_lost_participant(lost).await?
@@ -127,12 +126,15 @@ impl RunCoordinator {
     }
 
     /// Says what a circle with too few people lacks. A run's record keeps 200 characters.
-    fn describe_lack(&self) -> String {
+    async fn describe_lack(&self) -> String {
         let (circle, least) = (&self.terms.circle, self.options.people_min);
         let groups =
-            self.learning.shard_readers.iter().filter_map(|group| read_counts(&group.reader).ok());
-        let has_unlinked_events =
-            groups.flat_map(|group| group.items).any(|(_, count)| count.unlinked_users > 0);
+            self.learning.collect_counts(&self.learning.shards.list()).await.unwrap_or_default();
+        let has_unlinked_events = groups
+            .into_iter()
+            .map(|(counts, _)| counts)
+            .flat_map(|group| group.items)
+            .any(|(_, count)| count.unlinked_users > 0);
         let floor = self.learning.domain_limits().support_floor().item_min;
         let mend = match has_unlinked_events {
             true => "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into(),
@@ -205,7 +207,12 @@ impl RunCoordinator {
     }
 
     async fn confirm_catalog(&self) -> Result<(), Failure> {
-        match self.learning.groups.get(&GroupId::Catalog(0)) {
+        match self
+            .learning
+            .groups
+            .get(&GroupId::Catalog(0))
+            .filter(|_| !self.learning.order.leases.is_alone())
+        {
             Some(catalog) => Ok(catalog.read_barrier(CALL_TIMEOUT).await.map(drop)?),
             None => Ok(()),
         }
@@ -256,7 +263,9 @@ impl RunCoordinator {
             Ok(ModelManifest { sha256, length, dimensions, ..manifest })
         });
         let manifest = written.await?;
-        self.learning.offer_model(&manifest).await?;
+        while let Err(failure) = self.learning.offer_model(&manifest).await {
+            self.wait_to_retry(&failure.message).await?;
+        }
         self.propose_until_accepted(Action::Finish(manifest)).await
     }
 }

@@ -11,7 +11,7 @@ use bailiwick_proto::store::{LearningOptions, StartLearning};
 use bailiwick_raft::types::LogVersion;
 
 use super::schedule::{ScheduleWatch, TrainingStatus};
-use crate::control::{is_automatic, is_running, is_training};
+use crate::control::{is_automatic, is_training};
 use crate::learning::circles::{CircleView, terms_to_proto};
 use crate::learning::learner::draw_random_id;
 use crate::learning::participant::terms::privacy_budget;
@@ -19,7 +19,7 @@ use crate::learning::{FederatedLearning, default_options};
 
 /// Returns whether a circle trains a run that a person started.
 fn is_busy(view: &CircleView, terms: &CircleTerms) -> bool {
-    let runs = terms.circle.domains().iter().filter_map(|domain| view.latest_run(domain));
+    let runs = terms.circle.domains().iter().filter_map(|domain| view.running_run(domain));
     runs.filter(|run| !is_automatic(run)).any(is_training)
 }
 
@@ -33,6 +33,13 @@ impl FederatedLearning {
     ) -> Result<(), Failure> {
         self.control_group()?.require_log_version(LogVersion::FIFTH)?;
         let (view, budget) = (self.circle_view(), privacy_budget(&options));
+        let is_joint =
+            asked.is_some_and(|named| named.circle_of(self.domain()).domains().len() > 1);
+        if view.alone.is_some() && (is_joint || budget.is_some()) {
+            return Err(Failure::unavailable(
+                "this domain is cut off from the others; it can learn without `circles` and `epsilon`",
+            ));
+        }
         let plan = view.plan_circles(asked.or(self.settings.circles.as_ref()), budget);
         // A setting outlives changes of the law, so its circles may fall apart. But noise would then be spent in vain.
         if let Some((circle, refusal)) =
@@ -48,11 +55,7 @@ impl FederatedLearning {
             .iter()
             .filter(|terms| !is_busy(&view, terms))
             .partition(|terms| terms.circle.contains(self.domain()));
-        if own.is_empty()
-            || view
-                .latest_run(self.domain())
-                .is_some_and(|run| is_running(run) && !is_automatic(run))
-        {
+        if own.is_empty() || view.running_run(self.domain()).is_some_and(|run| !is_automatic(run)) {
             return Err(Failure::new(ErrorKind::Stale, "a run of learning is under way"));
         }
         // A client that sees this domain's run has seen the start of all others.
@@ -71,7 +74,7 @@ impl FederatedLearning {
         let run = draw_random_id()?.to_vec();
         let start =
             StartLearning { run, options: Some(options), terms: Some(terms_to_proto(terms)) };
-        self.commit_action(Action::Start(start), allowed_by).await
+        self.order.commit_action(Action::Start(start), allowed_by).await
     }
 
     /// Starts a run with the options of the latest one, if the schedule wants one on a node that began at `started_at`.
@@ -82,7 +85,7 @@ impl FederatedLearning {
     ) -> Result<(), Failure> {
         let (view, version) = (self.circle_view(), self.control_group()?.reader().log_version());
         let latest = view.latest_run(self.domain());
-        if latest.is_some_and(is_running) || version < LogVersion::FIFTH {
+        if view.running_run(self.domain()).is_some() || version < LogVersion::FIFTH {
             return Ok(());
         }
         let options = latest.and_then(|run| run.options).unwrap_or_else(default_options);
@@ -107,9 +110,10 @@ impl FederatedLearning {
         let own = plan.circles.iter().find(|terms| terms.circle.contains(self.domain()));
         // A run with a budget in any domain of the circle is that operator's choice too.
         let is_free = |domain| {
-            view.latest_run(domain).is_none_or(|run| {
-                !is_running(run) && run.options.unwrap_or_default().epsilon.is_none()
-            })
+            view.running_run(domain).is_none()
+                && view
+                    .latest_run(domain)
+                    .is_none_or(|run| run.options.unwrap_or_default().epsilon.is_none())
         };
         let Some(terms) = own.filter(|terms| terms.circle.domains().iter().all(is_free)) else {
             return Ok(());

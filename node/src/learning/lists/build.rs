@@ -15,8 +15,9 @@ use super::counts::DomainCounts;
 use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
 use crate::models::ServedLists;
 use crate::recommend::BlendLesson;
-use crate::users::read::read_counts;
-use crate::users::release_popular_items;
+use crate::shards::UserShard;
+use crate::users::read::{GroupCounts, RowReader, read_counts};
+use crate::users::{ItemPopularity, release_popular_items, share_counts};
 
 /// Lists that are not served yet, with the data that they were built from.
 pub(super) struct ListsDraft {
@@ -24,27 +25,73 @@ pub(super) struct ListsDraft {
     pub(super) lists: ServedLists,
     users: Vec<UserHistory>,
     counts: DomainCounts,
+    popularity: Vec<Arc<ItemPopularity>>,
     dates: Vec<(UnixMillis, u32)>,
     k_min: u32,
+}
+
+/// All that a build has read.
+struct ListSources {
+    items: Vec<DatedItem>,
+    blends: Blends,
+    numbering: Arc<ItemNumbering>,
+    users: Vec<UserHistory>,
+    counts: Vec<GroupCounts>,
+    popularity: Vec<Arc<ItemPopularity>>,
 }
 
 /// An item with its date, if it has one.
 type DatedItem = (ItemId, Option<UnixMillis>);
 
 impl FederatedLearning {
-    /// Reads all groups and builds the lists and trends. Blocks on the disk, and computes for long.
-    pub(super) fn draft_lists(
-        &self,
+    /// Reads the counters of each group.
+    pub(in crate::learning) async fn collect_counts(
+        self: &Arc<Self>,
+        shards: &[UserShard],
+    ) -> Result<Vec<(GroupCounts, Arc<ItemPopularity>)>, Failure> {
+        let mut all = Vec::new();
+        for UserShard { group, .. } in shards {
+            let read = |rows: RowReader| {
+                let kept = self.shards.popularity_of(group.id());
+                self.run_blocking(move |_| {
+                    let counts = read_counts(&rows)?;
+                    Ok((counts, kept.unwrap_or_else(|| ItemPopularity::from_rows(&rows).into())))
+                })
+            };
+            all.push(group.scan(read).await?);
+        }
+        Ok(all)
+    }
+
+    /// Reads all groups and builds the lists and trends.
+    pub(super) async fn draft_lists(
+        self: &Arc<Self>,
+        shards: Vec<UserShard>,
+        limits: LimitValues,
+        stamp: ListsStamp,
+    ) -> Result<ListsDraft, Failure> {
+        let read_catalog = |learning: &Self| {
+            let (items, blends) = learning.read_catalog();
+            let numbering =
+                ItemNumbering::new(items.iter().map(|(item, ..)| item.clone()).collect());
+            Ok((items, blends, Arc::new(numbering)))
+        };
+        let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
+        let (counts, popularity) = self.collect_counts(&shards).await?.into_iter().unzip();
+        let users = self.collect_histories(shards, &numbering, None).await?;
+        let sources = ListSources { items, blends, numbering, users, counts, popularity };
+        self.run_blocking(move |_| Self::build_lists(sources, &limits, stamp)).await
+    }
+
+    /// Computes for long.
+    fn build_lists(
+        sources: ListSources,
         limits: &LimitValues,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
-        let (items, blends) = self.read_catalog();
-        let numbering =
-            Arc::new(ItemNumbering::new(items.iter().map(|(item, ..)| item.clone()).collect()));
+        let ListSources { items, blends, numbering, users, counts, popularity } = sources;
         let (floor, now) = (limits.support_floor(), UnixMillis(stamp.built_ms));
-        let users = self.collect_histories(&numbering, None)?;
-        let groups = self.shard_readers.iter().map(|group| read_counts(&group.reader));
-        let counts = DomainCounts::from_groups(&groups.collect::<Result<Vec<_>, _>>()?, &numbering);
+        let counts = DomainCounts::from_groups(&counts, &numbering);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let lists = DomainLists::build(
             numbering.len(),
@@ -68,8 +115,16 @@ impl FederatedLearning {
             interactions: users.iter().map(|user| user.items.len() as u64).sum(),
             ..stamp
         };
-        let lists = ServedLists { numbering, lists, trends, blends, stamp };
-        Ok(ListsDraft { lists, users, counts, dates, k_min: limits.get(LimitKind::KMin) })
+        let popular = share_counts(popularity.iter().map(Arc::as_ref));
+        let lists = ServedLists { numbering, lists, trends, blends, stamp, popular };
+        Ok(ListsDraft {
+            lists,
+            users,
+            counts,
+            popularity,
+            dates,
+            k_min: limits.get(LimitKind::KMin),
+        })
     }
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
@@ -98,7 +153,7 @@ impl FederatedLearning {
             floor,
         );
         let lists = lists.map_err(TrainingDataError::from)?;
-        let groups = self.shard_readers.iter().map(|group| &*group.popularity);
+        let groups = draft.popularity.iter().map(Arc::as_ref);
         let lesson = BlendLesson {
             timeline: &EventTimeline::new(
                 numbering.len(),

@@ -17,10 +17,12 @@ use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::policy::LimitValues;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
+use futures::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{FederatedLearning, UserShardReader};
+use super::FederatedLearning;
 use crate::control::is_running;
+use crate::shards::UserShard;
 
 /// A build counts as at least this long when the pause after it is chosen.
 const BUILD_TIME_MIN: Duration = Duration::from_millis(250);
@@ -85,7 +87,9 @@ impl ListsBuilder {
     async fn build_if_due(&mut self, learning: &Arc<FederatedLearning>) -> Result<(), Failure> {
         let served = learning.lists_stamp().unwrap_or_default();
         let terms = learning.read_build_terms(&served);
-        let positions = (learning.read_positions(), learning.catalog.applied_index());
+        let shards = learning.shards.list();
+        try_join_all(Vec::from_iter(shards.iter().map(|shard| shard.group.open()))).await?;
+        let positions = (read_positions(&shards), learning.catalog.applied_index());
         let has_same_terms = self.latest.as_ref().is_some_and(|latest| latest.terms == terms);
         let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
         let is_resting = |latest: &LatestBuild| {
@@ -99,11 +103,11 @@ impl ListsBuilder {
             return Ok(());
         }
         let built_ms = (learning.clock)().0.max(served.built_ms + 1);
-        learning.confirm_users().await?;
+        let shards = learning.confirm_users().await?;
         let stamp = ListsStamp {
             built_ms,
             run: terms.run.clone(),
-            positions: learning.read_positions(),
+            positions: read_positions(&shards),
             ..served
         };
         let outdated_from = match self.blends_learned {
@@ -113,8 +117,7 @@ impl ListsBuilder {
             _ => 0,
         };
         let (began, limits) = (Instant::now(), terms.limits.clone());
-        let mut draft =
-            learning.run_blocking(move |learning| learning.draft_lists(&limits, stamp)).await?;
+        let mut draft = learning.draft_lists(shards, limits, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
         let interactions = draft.lists.stamp.interactions;
         let learns_blends = interactions >= outdated_from;
@@ -167,13 +170,9 @@ impl FederatedLearning {
         let run = ended.map_or(&served.run, |run| &run.run).clone();
         BuildTerms { run, model, limits: self.domain_limits() }
     }
+}
 
-    /// Returns the log index that this node has applied in every users group.
-    fn read_positions(&self) -> BTreeMap<String, u64> {
-        let applied = |rows: &UserShardReader| *rows.reader.watch_applied_index().borrow();
-        self.shard_readers
-            .iter()
-            .map(|rows| (rows.cipher.group().to_string(), applied(rows)))
-            .collect()
-    }
+/// Returns the log index that the rows of each group include.
+fn read_positions(shards: &[UserShard]) -> BTreeMap<String, u64> {
+    shards.iter().map(|it| (it.group.id().to_string(), it.group.reader().applied_index())).collect()
 }

@@ -18,6 +18,10 @@ use crate::learning::learner::CALL_TIMEOUT;
 use crate::learning::{FederatedLearning, ItemNumbering};
 use crate::models::ServedLists;
 
+/// A build that begins this much later has confirmed its rows after the earlier one. If its positions are lower,
+/// `cluster recover` has shortened a log.
+const OVERLAP_MS_MAX: i64 = 30_000;
+
 /// The version of the lists and of the meaning of their weights.
 const FORMAT: u32 = 1;
 const CHUNK_BYTES: usize = 1 << 20;
@@ -76,13 +80,16 @@ impl FederatedLearning {
             lists.ok_or_else(|| Failure::broken("the lists are not well-formed"))
         };
         let lists = self.run_blocking(decode).await?;
+        // A new leader has older lists until its first build. They may hold a user who is erased.
+        let is_lower = |(group, index)| lists.stamp.positions.get(group) < Some(index);
+        if own.positions.iter().any(is_lower)
+            && lists.stamp.built_ms < own.built_ms + OVERLAP_MS_MAX
+        {
+            return Ok(());
+        }
         for group in self.groups.users_groups() {
             let position = lists.stamp.positions.get(&group.id().to_string());
-            // A new leader has older lists until its first build. They may hold a user who is erased.
-            if position < own.positions.get(&group.id().to_string()) {
-                return Ok(());
-            }
-            // The popular items come from this node's own replicas.
+            // A node with all groups takes the popular items from its own replicas.
             group.wait_applied(position.copied().unwrap_or_default(), CALL_TIMEOUT).await?;
         }
         let serve = move |learning: &Self| {
@@ -93,8 +100,8 @@ impl FederatedLearning {
     }
 
     async fn receive_lists(&self, built_ms: i64) -> Result<Vec<u8>, Failure> {
-        let leader = self.groups.users_groups().next().and_then(|group| group.leader());
-        let (_, leader) = leader.ok_or_else(|| Failure::unavailable("no node leads the domain"))?;
+        let leader = self.shards.first().group.find_leader().await;
+        let leader = leader.ok_or_else(|| Failure::unavailable("no node leads the domain"))?;
         let link = self.mesh.get_or_dial(&leader).await.map_err(Failure::unavailable)?;
         let (mut tx, mut rx) =
             open_bulk_stream(&link, RpcTarget::without_group(RpcMethod::DomainLists)).await?;
@@ -121,6 +128,7 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
     };
     SharedLists {
         stamp: Some(served.stamp.clone()),
+        popular: served.popular.clone(),
         items: served.numbering.item_ids().iter().map(ToString::to_string).collect(),
         item_support_min: floor.item_min,
         pair_support_min: floor.pair_min,
@@ -171,5 +179,6 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
         trends: ItemTrends::new(shared.trends.into_iter().map(to_trend).collect()),
         blends: Blends(blends.try_into().ok()?),
         stamp: shared.stamp?,
+        popular: shared.popular,
     })
 }

@@ -18,10 +18,12 @@ use super::domain::TrainingSession;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::CALL_TIMEOUT;
 use crate::learning::{
-    DepartedUsers, FederatedLearning, ItemNumbering, PrivacyTerms, TrainingDataError, UserHistory,
-    may_train_on, read_histories, training_options,
+    DepartedUsers, DomainHistories, FederatedLearning, ItemNumbering, PrivacyTerms,
+    TrainingDataError, UserHistory, may_train_on, training_options,
 };
-use crate::users::TrainingProfile;
+use crate::shards::UserShard;
+use crate::users::read::RowReader;
+use crate::users::{RowCipher, TrainingProfile};
 
 /// The number of items whose texts are read in one view of the catalog. Writers wait meanwhile.
 const TEXTS_PER_VIEW: usize = 2000;
@@ -29,11 +31,20 @@ const TEXTS_PER_VIEW: usize = 2000;
 const EXAMPLE_ITEMS_MIN: usize = 2;
 
 /// The conditions of a run on the users that it reads.
-pub(crate) struct RunAudience<'a> {
+pub(crate) struct RunAudience {
     terms: CircleTerms,
     /// The epsilon of the year's runs, with this one. `None` without noise.
     total_epsilon: Option<f64>,
-    departed: DepartedUsers<'a>,
+    model_learned_at: Option<UnixMillis>,
+    run: Vec<u8>,
+    missing_users_min: u32,
+}
+
+impl RunAudience {
+    fn departed(&self) -> DepartedUsers<'_> {
+        let Self { model_learned_at, ref run, missing_users_min, .. } = *self;
+        DepartedUsers { model_learned_at, run, missing_users_min }
+    }
 }
 
 /// The language and the origin of numbered items.
@@ -71,50 +82,49 @@ impl FederatedLearning {
         session: &TrainingSession,
         numbering: Arc<ItemNumbering>,
     ) -> Result<(Pinned<InteractionMatrix>, PrivacyTerms), Failure> {
-        self.confirm_users().await?;
-        let (run, options) = (session.run.clone(), training_options(&session.run));
+        let (shards, options) = (self.confirm_users().await?, training_options(&session.run));
+        let audience = self.describe_audience(&session.run, &options);
+        let users = self.collect_histories(shards, &numbering, Some(audience)).await?;
         let users = self
             .run_blocking(move |learning| {
-                Ok(learning.read_training_data(&run, &options, &numbering)?)
+                Ok(learning.build_training_data(&users, &options, &numbering)?)
             })
             .await?;
         Ok((users, PrivacyTerms { options, domain_count: session.participants.len() }))
     }
 
-    /// Makes sure that this node has the users' latest choices, and packs to decide by.
-    pub(crate) async fn confirm_users(&self) -> Result<(), Failure> {
-        for group in self.groups.users_groups() {
-            group.read_barrier(CALL_TIMEOUT).await?;
-        }
-        self.require_lease()
+    /// Returns the groups with the users' latest choices, if this node has packs to decide by.
+    pub(crate) async fn confirm_users(&self) -> Result<Vec<UserShard>, Failure> {
+        let shards = self.shards.list_confirmed(CALL_TIMEOUT).await?;
+        self.require_lease().map(|()| shards)
     }
 
-    fn read_training_data(
-        &self,
-        run: &LearningRun,
-        options: &TrainingOptions,
-        numbering: &ItemNumbering,
-    ) -> Result<Pinned<InteractionMatrix>, TrainingDataError> {
+    fn describe_audience(&self, run: &LearningRun, options: &TrainingOptions) -> RunAudience {
         let view = self.circle_view();
         let model_learned_at =
             view.lawful_models(self.domain()).active.map(|model| UnixMillis(model.learned_ms));
-        let audience = RunAudience {
+        RunAudience {
             terms: terms_from_proto(run.terms.as_ref()),
             // The ledger includes this run: the coordinator records its cost before it requests anything.
             total_epsilon: options
                 .budget
                 .map(|budget| view.spent_privacy(self.domain()).to_epsilon(budget.delta())),
-            departed: DepartedUsers {
-                model_learned_at,
-                run: &run.run,
-                missing_users_min: options.people_min,
-            },
-        };
-        let users = self.collect_histories(numbering, Some(&audience))?;
+            model_learned_at,
+            run: run.run.clone(),
+            missing_users_min: options.people_min,
+        }
+    }
+
+    fn build_training_data(
+        &self,
+        users: &[UserHistory],
+        options: &TrainingOptions,
+        numbering: &ItemNumbering,
+    ) -> Result<Pinned<InteractionMatrix>, TrainingDataError> {
         // Noise hides one user only if no other user's part depends on them. So no count may choose probes or weights.
         let may_count = options.budget.is_none();
         let probes =
-            ProbeSampler::new(numbering.item_ids(), may_count.then(|| count_interactions(&users)));
+            ProbeSampler::new(numbering.item_ids(), may_count.then(|| count_interactions(users)));
         let last_items = count_test_items(&Vec::from_iter(users.iter().map(UserHistory::timed)));
         let without_tests = users.iter().zip(last_items).map(|(user, last)| {
             let last =
@@ -152,15 +162,45 @@ impl FederatedLearning {
         ItemGroups(numbering.item_ids().iter().map(read).collect())
     }
 
-    /// Reads the users who may be learned from now: by a run, or else at home without noise. Blocks on the disk.
-    pub(crate) fn collect_histories(
+    /// Reads the users who may be learned from now: by a run, or else at home without noise. The rows that were fetched
+    /// of one group are freed before the next.
+    pub(crate) async fn collect_histories(
+        self: &Arc<Self>,
+        shards: Vec<UserShard>,
+        numbering: &Arc<ItemNumbering>,
+        audience: Option<RunAudience>,
+    ) -> Result<Vec<UserHistory>, Failure> {
+        let (mut all, audience) = (DomainHistories::default(), Arc::new(audience));
+        for UserShard { group, cipher, .. } in shards {
+            let read = |rows| {
+                let (cipher, numbering, audience) =
+                    (Arc::clone(&cipher), Arc::clone(numbering), Arc::clone(&audience));
+                self.run_blocking(move |learning| {
+                    Ok(learning.read_histories(
+                        (&rows, &cipher),
+                        &numbering,
+                        (*audience).as_ref(),
+                    )?)
+                })
+            };
+            all.add_group(group.scan(read).await?);
+        }
+        self.run_blocking(move |_| {
+            Ok(all.into_users((*audience).as_ref().map(RunAudience::departed)))
+        })
+        .await
+    }
+
+    fn read_histories(
         &self,
+        (rows, cipher): (&RowReader, &RowCipher),
         numbering: &ItemNumbering,
-        audience: Option<&RunAudience<'_>>,
-    ) -> Result<Vec<UserHistory>, TrainingDataError> {
+        audience: Option<&RunAudience>,
+    ) -> Result<DomainHistories, TrainingDataError> {
         let view = self.circle_view();
         let resolve_law = |person: &TrainingProfile| {
-            self.policy.resolve(&person.facts.home, &person.facts.home, view.now)
+            let home = &person.facts.home;
+            self.policy.apply_leases(&self.policy.resolve(home, home, view.now), (home, home))
         };
         let permits = |person: &TrainingProfile| {
             may_train_on(
@@ -181,14 +221,13 @@ impl FederatedLearning {
             let facts = person.facts.to_request_facts(&person.consent);
             decide_with(&resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
         };
-        let users = read_histories(
-            &self.shard_readers,
+        DomainHistories::read_group(
+            (rows, cipher, self.shards.parts.len()),
             &self.local_domain,
             numbering,
             &permits,
             &|person, item| !sensitive.contains(item) || has_sensitive_signal(person),
-            audience.map(|run| run.departed),
-        )?;
-        Ok(users.into_local(&self.local_domain)?)
+            audience.map(RunAudience::departed),
+        )
     }
 }

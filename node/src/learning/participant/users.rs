@@ -1,20 +1,19 @@
-//! Chooses the users that a domain trains on, and reads their items. The result is pinned to the domain.
+//! Chooses the users that a domain trains on, and reads their items.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::learning::{LearningError, TimedHistory};
-use bailiwick_core::pinned::{LocalDomain, Pinned, PinnedError};
+use bailiwick_core::pinned::{LocalDomain, PinnedError};
 use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
 use bailiwick_core::rng::CounterRng;
-use bailiwick_raft::store::reader::StateReader;
 
 use crate::blobs::sha256_of;
 use crate::crypto::UserKey;
 use crate::learning::ItemNumbering;
-use crate::users::read::{self, ErasureCounts, ScannedUser, UserReadError, UserScan};
-use crate::users::{ItemPopularity, RowCipher, TrainingProfile, UserProfile};
+use crate::users::read::{self, ErasureCounts, RowReader, ScannedUser, UserReadError, UserScan};
+use crate::users::{RowCipher, TrainingProfile, UserProfile};
 
 /// The most interactions that lists and training hold in memory. A larger domain learns from a sample of its users.
 const INTERACTIONS_MAX: usize = 4_000_000;
@@ -43,17 +42,6 @@ impl TrainingDataError {
             Self::Learning(error) => error.kind(),
         }
     }
-}
-
-/// Reads the rows of one users group, and decrypts them.
-#[derive(Clone)]
-pub struct UserShardReader {
-    /// The rows, as this replica has them.
-    pub reader: StateReader,
-    /// Decrypts the rows.
-    pub cipher: std::sync::Arc<RowCipher>,
-    /// The counters of the items.
-    pub popularity: std::sync::Arc<ItemPopularity>,
 }
 
 /// Returns whether a user may be trained on now. The user must be an adult, and this domain must be the user's home.
@@ -108,18 +96,6 @@ impl DepartedUsers<'_> {
         usize::try_from(missing).unwrap_or(usize::MAX)
     }
 
-    /// Counts the users of the groups who were erased since the model was learned.
-    fn count_erased(&self, groups: &[UserShardReader]) -> Result<ErasureCounts, UserReadError> {
-        let mut all = ErasureCounts::default();
-        let Some(since) = self.model_learned_at else { return Ok(all) };
-        for group in groups {
-            let found = read::count_erased_since(&group.reader, since)?;
-            all.trained_on = all.trained_on.saturating_add(found.trained_on);
-            all.maybe_trained_on = all.maybe_trained_on.saturating_add(found.maybe_trained_on);
-        }
-        Ok(all)
-    }
-
     fn draw_hash(&self, tag: u64) -> [u8; 32] {
         let parts = [self.run, &tag.to_be_bytes()].concat();
         sha256_of(&parts)
@@ -146,23 +122,34 @@ impl UserHistory {
     }
 }
 
-/// Reads the items of a domain's users, as numbers of the run. Only users that `permits` accepts are included, with the
-/// items that `permits_item` accepts. Blocks on the disk.
-///
-/// # Errors
-/// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
-pub fn read_histories(
-    groups: &[UserShardReader],
-    local_domain: &LocalDomain,
-    numbering: &ItemNumbering,
-    permits: &dyn Fn(&TrainingProfile) -> bool,
-    permits_item: &dyn Fn(&TrainingProfile, &ItemId) -> bool,
-    departed: Option<DepartedUsers<'_>>,
-) -> Result<Pinned<Vec<UserHistory>>, TrainingDataError> {
-    let (mut kept, mut left): (Vec<UserHistory>, u32) = (Vec::new(), 0);
-    for group in groups {
-        let (mut scan, mut interactions) = (UserScan::new(&group.reader, &group.cipher, None), 0);
-        while interactions < INTERACTIONS_MAX / groups.len()
+/// The users of some groups who may be learned from, and the number of those who have gone since the served model.
+#[derive(Default)]
+pub struct DomainHistories {
+    kept: Vec<UserHistory>,
+    left: u32,
+    erased: ErasureCounts,
+}
+
+impl DomainHistories {
+    /// Reads the users of one of `group_count` groups, with their items as numbers of the run. Only users that `permits`
+    /// accepts are included, with the items that `permits_item` accepts. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
+    pub fn read_group(
+        (reader, cipher, group_count): (&RowReader, &RowCipher, usize),
+        local_domain: &LocalDomain,
+        numbering: &ItemNumbering,
+        permits: &dyn Fn(&TrainingProfile) -> bool,
+        permits_item: &dyn Fn(&TrainingProfile, &ItemId) -> bool,
+        departed: Option<DepartedUsers<'_>>,
+    ) -> Result<Self, TrainingDataError> {
+        let mut found = Self::default();
+        if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
+            found.erased = read::count_erased_since(reader, since)?;
+        }
+        let (mut scan, mut interactions) = (UserScan::new(reader, cipher, None), 0);
+        while interactions < INTERACTIONS_MAX / group_count
             && let Some((key, person)) =
                 scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
         {
@@ -180,7 +167,7 @@ pub fn read_histories(
                 );
                 purchases.sort_unstable();
                 interactions += items.len().max(1);
-                kept.push(UserHistory {
+                found.kept.push(UserHistory {
                     purchases,
                     tag: user_tag(&key),
                     home: person.facts.home.clone(),
@@ -188,18 +175,30 @@ pub fn read_histories(
                     times,
                 });
             } else if departed.is_some_and(|departed| departed.has_left(person)) {
-                left = left.saturating_add(1);
+                found.left = found.left.saturating_add(1);
             }
         }
+        Ok(found)
     }
-    if let Some(departed) = departed {
-        exclude_random_users(
-            &mut kept,
-            &departed,
-            departed.count_to_exclude(left, departed.count_erased(groups)?),
-        );
+
+    /// Adds the users of another group.
+    pub fn add_group(&mut self, other: Self) {
+        self.kept.extend(other.kept);
+        self.left = self.left.saturating_add(other.left);
+        let ErasureCounts { trained_on, maybe_trained_on } = &mut self.erased;
+        *trained_on = trained_on.saturating_add(other.erased.trained_on);
+        *maybe_trained_on = maybe_trained_on.saturating_add(other.erased.maybe_trained_on);
     }
-    Ok(Pinned::new(local_domain.domain().clone(), kept))
+
+    /// Returns the users, without those who must be missing beside the departed ones.
+    #[must_use]
+    pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
+        if let Some(departed) = departed {
+            let others = departed.count_to_exclude(self.left, self.erased);
+            exclude_random_users(&mut self.kept, &departed, others);
+        }
+        self.kept
+    }
 }
 
 /// Leaves out `others` users, chosen by the run's draws. The rest keep their order.

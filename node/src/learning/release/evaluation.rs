@@ -68,28 +68,30 @@ impl FederatedLearning {
         old: Option<&ModelManifest>,
         test: TestItems,
     ) -> Result<Vec<GroupComparison>, Failure> {
-        self.confirm_users().await?;
+        let shards = self.confirm_users().await?;
         let new = self.load_model(new).await?;
         let old = match old {
             // A model that no node has any more must not block all its successors.
             Some(old) => self.load_model(old).await.ok(),
             None => None,
         };
+        let numbering = Arc::new(ItemNumbering::new(new.numbering().item_ids().to_vec()));
+        let users = self.collect_histories(shards, &numbering, None).await?;
         self.run_blocking(move |learning| {
-            Ok(learning.compare_on_users(&new, old.as_deref(), test)?)
+            Ok(learning.compare_on_users(&users, &new, old.as_deref(), test)?)
         })
         .await
     }
 
     fn compare_on_users(
         &self,
+        users: &[UserHistory],
         new: &ServedModel,
         old: Option<&ServedModel>,
         test: TestItems,
     ) -> Result<Vec<GroupComparison>, TrainingDataError> {
         let numbering = new.numbering();
-        let users = self.collect_histories(numbering, None)?;
-        let splits = split_histories(&users, numbering, test);
+        let splits = split_histories(users, numbering, test);
         let tested = users.iter().zip(&splits).filter(|(_, split)| !split.hidden.is_empty());
         let users_min = GROUP_USERS_MIN.max(self.domain_limits().get(LimitKind::KMin) as usize);
         if tested.clone().count() < users_min {

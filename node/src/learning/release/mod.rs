@@ -145,7 +145,7 @@ impl ModelSupervisor {
         let accepted = card.groups.iter().map(|group| group.clear_loss).fold(0.0, f64::max);
         if groups.iter().any(|group| group.clear_loss > accepted + learning.settings.loss_max) {
             // An operator may have changed the model during the comparison.
-            learning.control_group()?.read_barrier(CALL_TIMEOUT).await?;
+            learning.order.confirm_view(CALL_TIMEOUT).await?;
             if learning.circle_view().lawful_models(learning.domain()) == models {
                 self.withdraw_model(
                     active,

@@ -27,9 +27,10 @@ use tonic::{Request, Response};
 use super::ServiceContext;
 use super::grpc::RpcResult;
 use super::remote_domain::call_node;
-use crate::cluster::{PeerStatuses, RaftGroup, RaftGroups};
+use crate::cluster::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::{ControlState, ControlView};
 use crate::crypto::KeyRing as _;
+use crate::domain_order::DomainOrder;
 use crate::machine::{LocalMachine, Severity};
 
 /// A peer that was not heard of for this long counts as unreachable.
@@ -47,8 +48,10 @@ pub struct ClusterService {
     pub(crate) groups: RaftGroups,
     pub(crate) control: Arc<ControlState>,
     pub(crate) machine: Arc<LocalMachine>,
+    pub(crate) order: Arc<DomainOrder>,
     /// True once the node has offered the cluster the packs of its `policies_dir`.
     pub(crate) has_stated_packs: AtomicBool,
+    pub(crate) planner: Arc<HolderPlanner>,
 }
 
 #[tonic::async_trait]
@@ -117,10 +120,11 @@ impl ClusterService {
             region: node.site.region.to_string(),
             address: node.edge_address.to_string(),
             reachable: self.is_reachable(&node.site.node_id()),
-            draining: view.ledger.is_draining(&node.site.node_id()),
+            draining: view.ledger.is_draining(&node.site.node_id())
+                || self.sends_routers_on(&node.site.node_id()),
         });
         let mut topology = edge::Topology {
-            version: view.applied_index,
+            version: view.version(),
             nodes: nodes.collect(),
             edges: edge_urls(&view),
             users_groups: users_groups(&view),
@@ -130,10 +134,10 @@ impl ClusterService {
             issuer: view.issuer_of(self.context.domain()),
             ..edge::Topology::default()
         };
-        if call.known_version != view.applied_index {
+        if call.known_version != topology.version {
             // For an older router, a pack that it can't read would make the whole place STRICT.
             topology.packs = view.ledger.pack_sources(call.pack_schema.max(1));
-            topology.server_keys = view.ledger.server_keys().to_vec();
+            topology.server_keys = view.ledger.list_minters().collect();
             let hosts = view.ledger.list_hosts().into_iter();
             topology.hosts =
                 hosts.map(|(pack, host)| (pack.to_string(), host.to_string())).collect();
@@ -149,8 +153,7 @@ impl ClusterService {
 
     /// Returns the age of the last backup that has all groups.
     pub(crate) fn backup_age_seconds(&self) -> Option<i64> {
-        let written_at =
-            self.machine.upkeep.last_backup(self.groups.iter().map(|group| group.id()))?;
+        let written_at = self.machine.upkeep.last_backup(&self.groups)?;
         Some((self.context.now().0 - written_at.0).max(0) / 1000)
     }
 
@@ -193,7 +196,7 @@ impl ClusterService {
                 edge: None,
                 nodes: vec![self.own_status()],
             }],
-            groups: self.groups.iter().map(|group| group_status(group)).collect(),
+            groups: self.groups.iter().map(|group| group_status(&group)).collect(),
             placement_violations: self.placement_violations(),
             warnings: Vec::new(),
         }
@@ -216,7 +219,16 @@ impl ClusterService {
                 "domain {domain} names no edge, so its users can't consent or erase abroad; set `edge` in its nodes' settings"
             )
         }));
-        v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.into_values()) }
+        let mut whole =
+            v1::ClusterStatus { domains, warnings, ..merge_statuses(answers.values().cloned()) };
+        whole.groups.iter_mut().for_each(|group| mark_empty_learners(group, &answers));
+        // A group whose holders are all silent must not vanish from the list.
+        for group in view.users_groups(self.context.domain()).map(|id| id.to_string()) {
+            if whole.groups.iter().all(|known| known.group != group) {
+                whole.groups.push(v1::GroupStatus { group, ..v1::GroupStatus::default() });
+            }
+        }
+        whole
     }
 
     /// The status that another node reports, or `None` if it does not answer.
@@ -313,7 +325,7 @@ fn drop_hearsay(sender: &NodeId, mut status: v1::ClusterStatus) -> v1::ClusterSt
     status
 }
 
-/// One status of what nodes say of their own groups. The newest term knows the leader and the members;
+/// One status of what nodes say of their own groups. The newest log knows the leader and the members;
 /// how far a member has applied, the member itself knows best.
 fn merge_statuses(all: impl IntoIterator<Item = v1::ClusterStatus>) -> v1::ClusterStatus {
     let mut whole = v1::ClusterStatus::default();
@@ -335,8 +347,11 @@ fn merge_statuses(all: impl IntoIterator<Item = v1::ClusterStatus>) -> v1::Clust
 }
 
 fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
-    let rank =
-        |group: &v1::GroupStatus| (!group.members.is_empty(), group.term, group.leader.is_some());
+    let rank = |group: &v1::GroupStatus| {
+        // A former holder that has missed its own removal can be in the same term as the present ones.
+        let log = group.members.iter().map(|member| (member.last_term, member.last_index)).max();
+        (log, group.term, group.leader.is_some())
+    };
     if rank(&told) > rank(known) {
         std::mem::swap(known, &mut told);
     }
@@ -354,6 +369,18 @@ fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
         }
     }
     known.log_version = known.log_version.max(told.log_version);
+}
+
+/// A learner that waits for its snapshot knows no members, so it can't name its place. It must not count as silent.
+fn mark_empty_learners(group: &mut v1::GroupStatus, answers: &BTreeMap<NodeId, v1::ClusterStatus>) {
+    let is_empty = |told: &v1::GroupStatus| told.group == group.group && told.members.is_empty();
+    for (node, _) in answers.iter().filter(|(_, status)| status.groups.iter().any(is_empty)) {
+        for member in group.members.iter_mut().filter(|member| member.role == "learner") {
+            if member.node == node.name.as_str() && member.domain() == node.domain.as_str() {
+                member.last_index.get_or_insert(0);
+            }
+        }
+    }
 }
 
 fn edge_urls(view: &ControlView) -> BTreeMap<String, String> {
@@ -446,6 +473,29 @@ mod tests {
             (kept.groups[0].group.as_str(), Vec::from_iter(logs)),
             ("control", vec![None, Some(9)])
         );
+    }
+
+    #[test]
+    fn a_former_holder_that_has_missed_its_removal_does_not_hide_the_new_one() {
+        let with_log = |members: &[_], index| {
+            let mut status = told(3, Some("a"), members);
+            let own = &mut status.groups[0].members[1];
+            (own.last_term, own.last_index) = (Some(3), Some(index));
+            status
+        };
+        let former = with_log(&[("a", None), ("c", None)], 5);
+        let whole = merge_statuses([former, with_log(&[("a", None), ("d", None)], 9)]);
+        assert_eq!(whole.groups[0].members[1].node, "d");
+    }
+
+    #[test]
+    fn a_learner_that_answers_without_a_log_is_not_silent() {
+        let mut group = told(3, None, &[("d", None), ("e", None)]).groups.remove(0);
+        for member in &mut group.members {
+            (member.role, member.domain) = ("learner".into(), Some("eu".into()));
+        }
+        mark_empty_learners(&mut group, &[("eu/d".parse().unwrap(), told(0, None, &[]))].into());
+        assert_eq!(Vec::from_iter(group.members.iter().map(|it| it.last_index)), [Some(0), None]);
     }
 
     #[test]

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bailiwick_core::ids::NodeId;
+use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::limits;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::sleep;
 
 use super::ClusterService;
+use crate::cluster::RaftGroup;
 use crate::crypto::KeyRing as _;
 use crate::machine::{NodeProblem, Severity};
 
@@ -20,6 +21,10 @@ const CATCH_UP_AGE_MAX: Duration = Duration::from_secs(5);
 /// A problem is logged once two looks in a row have found it. So a normal start logs none.
 const LOOK_INTERVAL: Duration = Duration::from_secs(6);
 
+fn is_behind(group: &RaftGroup) -> bool {
+    group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX)
+}
+
 impl ClusterService {
     /// Returns all that is wrong with this node.
     #[must_use]
@@ -27,7 +32,7 @@ impl ClusterService {
         let mut found = self.machine.find_problems();
         let hellos = self.peer_statuses.latest_hellos();
         let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, hello)));
-        found.extend(self.find_identity_problem(&hellos));
+        found.extend(self.find_identity_problem());
         found.extend(self.find_other_cluster(&hellos));
         for (peer, hello) in hellos.iter().filter(|(peer, _)| peer.domain == *self.context.domain())
         {
@@ -35,6 +40,7 @@ impl ClusterService {
             found.extend(self.compare_settings(peer, hello));
         }
         found.extend(self.find_start_problems());
+        found.extend(self.find_cut_problems());
         found
     }
 
@@ -60,11 +66,39 @@ impl ClusterService {
         self.machine.upgrade.is_held() && self.groups.iter().any(|group| is_older(group.reader()))
     }
 
+    /// Once it has caught up, a node serves its domain without the groups that span domains.
+    fn can_do_without(&self, group: &RaftGroup) -> bool {
+        group.id().pinned_to().is_none()
+            && self.order.leases.has_own_order()
+            && self.machine.is_warm.load(Ordering::Relaxed)
+    }
+
+    fn find_cut_problems(&self) -> Vec<NodeProblem> {
+        let behind =
+            self.groups.iter().filter(|group| is_behind(group) && self.can_do_without(group));
+        let behind = behind.map(|group| {
+            format!("group {} has no majority here, and is served as it last was; if its other nodes run, open the UDP ports (7000) both ways", group.id())
+        });
+        let view = self.control.view();
+        let is_missing = |domain: &&DomainId| {
+            *domain != self.context.domain() && self.order.leases.left_of(domain).is_zero()
+        };
+        let missing = view
+            .domains
+            .keys()
+            .filter(is_missing)
+            .filter(|_| !self.context.policy.lease_left().is_zero());
+        let missing = missing.map(|domain| {
+            format!("domain {domain} does not confirm its law, so its places are STRICT here")
+        });
+        behind.chain(missing).map(|text| NodeProblem::warning("cut", text)).collect()
+    }
+
     fn find_start_problems(&self) -> Vec<NodeProblem> {
         let behind = self
             .groups
-            .iter()
-            .filter(|group| group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX));
+            .iter_served()
+            .filter(|group| is_behind(group) && !self.can_do_without(group));
         let mut found = Vec::from_iter(behind.map(|group| {
             NodeProblem::blocking("groups", format!("group {} has not caught up", group.id()))
         }));
@@ -101,7 +135,7 @@ impl ClusterService {
                 .filter(|(holds, ..)| *holds)
                 .map(|(_, topic, text)| NodeProblem::blocking(topic, text)),
         );
-        if found.is_empty() && self.is_warming_up() {
+        if found.is_empty() && (self.is_warming_up() || self.order.awaits_leases()) {
             found.push(NodeProblem::blocking("groups", "this node has just started"));
         }
         if skew.abs() > limits::CLOCK_SKEW_MS_MAX {
@@ -112,18 +146,21 @@ impl ClusterService {
     }
 
     /// A node that has lost its place gets no more entries, so its peers tell it.
-    fn find_identity_problem(&self, hellos: &[(&NodeId, &Hello)]) -> Option<NodeProblem> {
-        let (own, raft_id) =
-            (self.context.identity.node_id(), self.groups.iter().next()?.raft().node_id());
-        let is_retired = self.control.view().ledger.retired_ids(&own).any(|id| id == *raft_id)
-            || hellos.iter().any(|(peer, hello)| {
-                peer.domain == own.domain && hello.retired_ids.contains(raft_id)
-            });
+    pub(crate) fn has_lost_its_name(&self) -> bool {
+        let (own, control) = (self.context.identity.node_id(), self.groups.get(&GroupId::Control));
+        let raft_id = control.map(|group| *group.raft().node_id()).unwrap_or_default();
+        let telling =
+            self.peer_statuses.select_peers(|it| it.retired_ids.contains(&raft_id).then_some(()));
+        self.control.view().ledger.retired_ids(&own).any(|id| id == raft_id)
+            || telling.iter().any(|((), peer)| peer.domain == own.domain)
+    }
+
+    fn find_identity_problem(&self) -> Option<NodeProblem> {
         let text = format!(
             "this node was removed, or another one has taken the name {}: stop this one, and invite it under a new name",
-            own.name
+            self.context.identity.name
         );
-        is_retired.then(|| NodeProblem::blocking("name", text))
+        self.has_lost_its_name().then(|| NodeProblem::blocking("name", text))
     }
 
     /// The side that most peers disagree with is the wrong one.

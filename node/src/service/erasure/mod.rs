@@ -1,4 +1,4 @@
-//! Erases a user, and reports the progress of the erasure on every member of the user's group.
+//! Erases a user, and reports the progress of the erasure on every node of the domain.
 //!
 //! The report of an erasure names no user. Its id is returned once. The row is stored under a hash of the id, and
 //! holds a hash of id and user together. So a reader must have the id and be the user. Neither disk nor log reveals
@@ -12,7 +12,7 @@ mod merged_users;
 pub(super) mod slices;
 mod status;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -25,7 +25,7 @@ use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
 use futures::future::join_all;
-use openraft::async_runtime::WatchReceiver as _;
+
 use prost::Message as _;
 use status::{KeptDays, is_member_done, stores_to_proto};
 
@@ -36,11 +36,12 @@ use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
 use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
 use crate::blobs::sha256_of;
-use crate::cluster::RaftGroup;
+use crate::cluster::StayBook;
 use crate::crypto::UserKey;
 use crate::event_buffer::EventBuffer;
 use crate::learning::{FederatedLearning, may_train_on};
 use crate::upkeep::{UpkeepStatus, count_trace_days};
+use crate::users::read::RowReader;
 use crate::users::{self, CommandTime, ErasureProgress, UserErasure, UserReadError};
 
 /// The id of an erasure receipt.
@@ -64,7 +65,7 @@ impl std::fmt::Display for ErasureReceiptId {
     }
 }
 
-/// Erases users, and reports the progress of each erasure on every member of the group.
+/// Erases users, and reports the progress of each erasure on every node of the domain.
 pub struct ErasureService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) users: Arc<UserAccess>,
@@ -74,6 +75,7 @@ pub struct ErasureService {
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) slice_erasures: SliceErasureQueue,
     pub(crate) upkeep: Arc<UpkeepStatus>,
+    pub(crate) stays: Arc<StayBook>,
 }
 
 impl ErasureService {
@@ -81,6 +83,7 @@ impl ErasureService {
     pub(super) async fn erase_user(
         &self,
         caller: &VerifiedCaller,
+        is_known: bool,
     ) -> Result<v1::ErasureReceipt, Failure> {
         let user = self.users.require_stored_user(caller).await?;
         // The group would lower a later time, and the id could not be derived from the tombstone.
@@ -91,18 +94,15 @@ impl ErasureService {
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let (id, erase) =
             self.prepare_erasure(&user, asked, law.policy.limits.get(LimitKind::ErasureDays))?;
+        let erase = UserErasure { is_unknown: !is_known, ..erase };
         // Only the token of a merged user would open that user's slices.
         let unreached = self.erase_merged_users(&user, &erase, asked).await?;
         let log_index = self.erase_rows(&user, &erase, asked).await?;
         let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
-        let (group, reader) = (user.shard.group.id(), user.shard.group.reader());
-        if let Some(erasure) = users::read::read_erasure(reader, &erase.receipt_hash)? {
-            self.queue_slice_erasures(
-                user.key,
-                erase.receipt_hash,
-                &erasure,
-                caller.token.as_ref(),
-            );
+        let (group, erasure) =
+            (user.shard.group.id(), user.shard.read_erasure(&erase.receipt_hash).await?);
+        if let Some(erasure) = &erasure {
+            self.queue_slice_erasures(user.key, erase.receipt_hash, erasure, caller.token.as_ref());
         }
         let not_asked =
             not_asked.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?;
@@ -111,6 +111,7 @@ impl ErasureService {
             not_asked: BTreeSet::from_iter(not_asked).into_iter().collect(),
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
+            found: erasure.and_then(|erasure| erasure.found),
             ..v1::ErasureReceipt::default()
         };
         let signature = self.users.receipt_signer.sign_erasure(&receipt, self.context.now());
@@ -124,11 +125,11 @@ impl ErasureService {
     /// Erases the rows of one user, and waits until this replica has applied that. Returns the log index of the erasure.
     async fn erase_rows(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         erase: &UserErasure,
         asked: UnixMillis,
     ) -> Result<u64, Failure> {
-        let shard = user.shard;
+        let shard = &user.shard;
         let build = || {
             shard.builder.erase_user(
                 &user.key,
@@ -146,8 +147,8 @@ impl ErasureService {
 
     /// Returns true if the sums of a training run may contain the user's data. The next model must then not lack this
     /// user alone. If a pack limits the privacy budget of the sums, it is unknown whether the user was in one.
-    pub(super) fn is_trainable(&self, user: &LocalUser<'_>) -> Result<bool, Failure> {
-        let shard = user.shard;
+    pub(super) fn is_trainable(&self, user: &LocalUser) -> Result<bool, Failure> {
+        let shard = &user.shard;
         let reader = shard.group.reader();
         let profile = match users::read::read_training_profile(reader, &shard.cipher, &user.key) {
             Ok(Some(profile)) => profile,
@@ -169,7 +170,17 @@ impl ErasureService {
     ) -> Result<v1::Erasure, Failure> {
         let id = ErasureReceiptId(validate::parse_erasure_id(&request.id)?);
         let user = self.users.require_stored_user(caller).await?;
-        let mut erasure = self.find_erasure(&user, &id).await?;
+        let erasure = self.find_erasure(&user, &id).await?;
+        self.describe_erasure(caller, &user, &id, erasure).await
+    }
+
+    async fn describe_erasure(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+        id: &ErasureReceiptId,
+        mut erasure: ErasureProgress,
+    ) -> Result<v1::Erasure, Failure> {
         erasure.log_index = erasure
             .log_index
             .max(users::read::read_refused_index(user.shard.group.reader(), &user.key)?);
@@ -178,7 +189,7 @@ impl ErasureService {
             erasure.slices.iter().map(|slice| self.report_slice(id.hash(), slice)),
         ));
         let (members, slices) =
-            futures::join!(self.collect_member_erasures(user.shard, &erasure), slices);
+            futures::join!(self.collect_member_erasures(&user.shard, &erasure), slices);
         let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
         let members_done = members.iter().all(|member| member.stores.iter().all(is_settled));
         let report = v1::Erasure {
@@ -190,6 +201,7 @@ impl ErasureService {
             slices,
             due_at: time_to_rfc3339(erasure.due_at),
             signature: None,
+            found: erasure.found,
         };
         Ok(v1::Erasure {
             signature: self.users.receipt_signer.sign_erasure(&report, self.context.now()),
@@ -197,16 +209,35 @@ impl ErasureService {
         })
     }
 
+    /// Reports the last erasure that a user asked for. It stands for the earlier ones, whose open parts it has taken over.
+    pub(super) async fn report_last_erasure(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<Option<v1::Erasure>, Failure> {
+        let Some(asked) = users::read::read_erased_at(user.shard.group.reader(), &user.key)? else {
+            return Ok(None);
+        };
+        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
+        let mut erasure = match self.find_erasure(user, &id).await {
+            // An erasure from another home has that home's id.
+            Err(failure) if failure.kind == ErrorKind::NotFound => return Ok(None),
+            found => found?,
+        };
+        erasure.found = erasure.found.map(|found| found || erasure.found_earlier);
+        self.describe_erasure(caller, user, &id, erasure).await.map(Some)
+    }
+
     /// Returns the erasure with this id, if it belongs to this user.
     async fn find_erasure(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         id: &ErasureReceiptId,
     ) -> Result<ErasureProgress, Failure> {
         // The user may have received the id just now. A replica that is behind must not answer
         // that it does not exist.
         user.shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
-        let found = users::read::read_erasure(user.shard.group.reader(), &id.hash())?;
+        let found = user.shard.read_erasure(&id.hash()).await?;
         let missing = || Failure::new(ErrorKind::NotFound, "this person has no such erasure");
         found.filter(|found| found.holder_hash == id.holder_hash(&user.key)).ok_or_else(missing)
     }
@@ -249,7 +280,16 @@ impl ErasureService {
             log_index: erasure.log_index,
             erased_ms: erasure.erased_at.0,
         };
-        let members = group_members(&shard.group).into_iter().map(|(node, role)| async move {
+        // Any node may have buffered events, lists, or old segments of the group's log.
+        let mut roles = BTreeMap::from_iter(
+            self.users
+                .remote_domains
+                .domain_nodes(self.context.domain())
+                .into_iter()
+                .map(|node| (node, "other")),
+        );
+        roles.extend(shard.group.list_members().await);
+        let members = roles.into_iter().map(|(node, role)| async move {
             let answer = self.fetch_erasure_status(&node, request).await;
             (node, role, answer)
         });
@@ -275,12 +315,14 @@ impl ErasureService {
         &self,
         request: &ErasureRequest,
     ) -> Result<ErasureAnswer, Failure> {
-        let shard = self.users.shards.iter().find(|s| s.group.id().to_string() == request.group);
-        let missing = || Failure::new(ErrorKind::NotFound, "no such group runs here");
-        let shard = shard.ok_or_else(missing)?;
-        let (reader, erased) = (shard.group.reader(), UnixMillis(request.erased_ms));
+        let shard = request.group.parse().ok().and_then(|id| self.users.shards.find(&id));
+        let shard = shard
+            .ok_or_else(|| Failure::new(ErrorKind::NotFound, "this domain has no such group"))?;
+        let (id, erased) = (shard.group.id(), UnixMillis(request.erased_ms));
+        let rows =
+            self.users.shards.groups.get(id).map(|group| RowReader::from(group.reader().clone()));
         Ok(ErasureAnswer {
-            applied: *reader.watch_applied_index().borrow(),
+            applied: rows.as_ref().map_or(u64::MAX, RowReader::applied_index),
             // Lists that this node has yet to get may be from before the erasure.
             lists: Some(
                 self.learning
@@ -289,23 +331,18 @@ impl ErasureService {
                     .unwrap_or_default(),
             ),
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
-            unmarked: users::read::are_marks_expired(reader, erased)?,
+            unmarked: rows
+                .as_ref()
+                .map_or(Ok(true), |rows| users::read::are_marks_expired(rows, erased))?,
             epoch: shard.cipher.oldest_epoch(),
-            clean_index: self.upkeep.clean_index(shard.group.id()),
+            clean_index: self.upkeep.clean_index(id, self.stays.last_stay(id).number),
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),
             backed_up_until_ms: self
                 .upkeep
-                .backed_up_until(shard.group.id(), (request.log_index, erased), self.context.now())
+                .backed_up_until(id, (request.log_index, erased), self.context.now())
+                // Only the holders of a group look at its backup.
+                .filter(|_| rows.is_some())
                 .map(|at| at.0),
         })
     }
-}
-
-/// Returns the members of a group with their roles, as this replica knows them.
-fn group_members(group: &RaftGroup) -> Vec<(NodeId, &'static str)> {
-    let metrics = group.raft().metrics().borrow_watched().clone();
-    let membership = metrics.membership_config.membership();
-    let voters: BTreeSet<u64> = membership.voter_ids().collect();
-    let role = |id| if voters.contains(id) { "voter" } else { "learner" };
-    membership.nodes().map(|(id, member)| (member.node_id(), role(id))).collect()
 }

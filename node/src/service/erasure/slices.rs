@@ -19,7 +19,7 @@ use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
 use crate::service::user_controls::time_to_rfc3339;
-use crate::users::read::read_erasure;
+
 use crate::users::{ErasureProgress, UserErasure};
 
 /// The most erasures in the queue of this node. Any other erasure continues when its receipt is read.
@@ -131,7 +131,7 @@ impl ErasureService {
         if !is_confirmed {
             return Err(Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"));
         }
-        let (shard, now) = (self.users.shards.shard_of(&pending.user)?, self.context.now());
+        let (shard, now) = (&self.users.shards.shard_of(&pending.user), self.context.now());
         let build = || Ok(shard.builder.record_slice_erasure(receipt, domain, now));
         self.users.propose_with_retry(shard, build).await.map(|_| ())
     }
@@ -171,9 +171,10 @@ impl ErasureService {
         request: &SliceFilesRequest,
     ) -> Result<SliceFilesAnswer, Failure> {
         let receipt = parse_receipt_hash(&request.receipt)?;
-        for shard in self.users.shards.iter() {
-            shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
-            if let Some(erasure) = read_erasure(shard.group.reader(), &receipt)? {
+        for shard in
+            &self.users.shards.list_confirmed(self.context.time_limits.read_timeout).await?
+        {
+            if let Some(erasure) = shard.read_erasure(&receipt).await? {
                 return Ok(SliceFilesAnswer {
                     is_clean: self.are_members_done(shard, &erasure).await,
                 });
@@ -188,14 +189,14 @@ impl ErasureService {
         from: &VerifiedPeer,
         request: &SliceErasureRequest,
     ) -> Result<(), Failure> {
-        let visitor = self.users.locate_for_home(from, &request.token)?;
+        let visitor = self.users.locate_for_home(from, &request.token).await?;
         self.erase_for_home(&visitor, request, false).await
     }
 
     /// Erases a user whose home is another domain.
     pub(in crate::service) async fn erase_for_home(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         request: &SliceErasureRequest,
         is_move: bool,
     ) -> Result<(), Failure> {
@@ -207,6 +208,7 @@ impl ErasureService {
             is_move,
             earlier_receipt: None,
             deadline_days: 0,
+            is_unknown: false,
         };
         let asked = UnixMillis(request.asked_ms);
         self.erase_merged_users(user, &erase, asked).await?;

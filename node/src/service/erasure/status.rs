@@ -40,10 +40,10 @@ fn has_applied(member: &ErasureAnswer, erasure: &ErasureProgress) -> bool {
     member.applied >= erasure.log_index
 }
 
-const STORES: [UserDataStore; 10] = [
+const STORES: [UserDataStore; 11] = [
     UserDataStore {
         name: "rows",
-        contents: "consent, interests, profile, blocks, events, request facts, visitor slices",
+        contents: "consent, interests, profile, blocks, events, complaints, request facts, visitor slices",
         waits_for: "this member has yet to apply the erasure",
         is_erased: has_applied,
         rule: ErasureRule::Immediate,
@@ -104,6 +104,13 @@ const STORES: [UserDataStore; 10] = [
         name: "tombstone",
         contents: "the time of the erasure, under a keyed hash of the person",
         waits_for: "it keeps old data and an old consent from coming back",
+        is_erased: |_, _| false,
+        rule: ErasureRule::Retained(|days| days.tombstone),
+    },
+    UserDataStore {
+        name: "requests",
+        contents: "kind, times and staff of the person's requests, if any, under a keyed hash; no text",
+        waits_for: "they are kept as proof of the answers",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.tombstone),
     },
@@ -173,6 +180,8 @@ mod tests {
             slices: Vec::new(),
             former_homes: Vec::new(),
             holder_hash: Vec::new(),
+            found: None,
+            found_earlier: false,
         }
     }
 

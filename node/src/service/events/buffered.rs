@@ -27,7 +27,7 @@ impl EventService {
     pub(super) async fn buffer_events(
         &self,
         law: &ApplicableLaw,
-        mut pending: PendingEvents<'_>,
+        mut pending: PendingEvents,
         facts: RequestFacts,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let unreachable = RequestFacts { home_status: HomeStatus::Unreachable, ..facts };
@@ -71,14 +71,14 @@ impl EventService {
     /// events, so this node first hands over the groups that it leads with a wrong clock.
     pub async fn flush_buffer(&self) {
         if self.clock_monitor.check_clock().is_err() {
-            for shard in self.users.shards.iter() {
-                shard.yield_leadership(&self.clock_monitor).await;
+            for group in self.users.shards.groups.users_groups() {
+                group.yield_leadership(&self.clock_monitor).await;
             }
         }
         // With a wrong time, the buffer would drop batches as too old.
         let Ok(now) = self.clock_monitor.now() else { return };
         let cipher_of = |group: &bailiwick_core::ids::GroupId| {
-            self.users.shards.iter().find(|s| s.group.id() == group).map(|s| Arc::clone(&s.cipher))
+            self.users.shards.find(group).map(|shard| shard.cipher)
         };
         if self.buffer.usage().batches == 0 {
             return;
@@ -101,9 +101,7 @@ impl EventService {
         let Ok(batch) = batch.into_local(&self.context.local_domain) else {
             return Ok(DeliveryOutcome::Deferred);
         };
-        let Ok(shard) = self.users.shards.shard_of(&batch.user_key) else {
-            return Ok(DeliveryOutcome::Deferred);
-        };
+        let shard = self.users.shards.shard_of(&batch.user_key);
         shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
         let pending = PendingEvents {
             key: batch.user_key,
@@ -113,11 +111,13 @@ impl EventService {
             asked_at: batch.asked_at,
             timeout: self.context.time_limits.events_timeout,
         };
-        let law = self.context.resolve_law(&pending.facts.home, &pending.facts.location);
         let (Ok(facts), Ok(())) =
             (self.current_request_facts(&pending), self.context.require_policy_lease())
         else {
             return Ok(DeliveryOutcome::Deferred);
+        };
+        let Ok(law) = self.context.require_law(&pending.facts.home, &pending.facts.location) else {
+            return Ok(DeliveryOutcome::Undecided);
         };
         let decision = decide_with(&law, &facts);
         Ok(match self.store_as_decided(&pending, &decision).await.map(|stored| stored.total()) {
@@ -131,7 +131,7 @@ impl EventService {
         })
     }
 
-    fn current_request_facts(&self, pending: &PendingEvents<'_>) -> Result<RequestFacts, Failure> {
+    fn current_request_facts(&self, pending: &PendingEvents) -> Result<RequestFacts, Failure> {
         let choices = self.users.read_known(&pending.user())?.choices;
         self.add_stored_facts(pending, pending.facts.to_request_facts(&choices))
     }

@@ -21,7 +21,7 @@ impl EventService {
         caller: &VerifiedCaller,
         instructions: &[Instruction],
     ) -> Result<CommandOutcome, Failure> {
-        let (pending, now) = (self.begin_at_home(caller)?, self.clock_monitor.now()?);
+        let (pending, now) = (self.begin_at_home(caller).await?, self.clock_monitor.now()?);
         let mut total = Default::default();
         for part in instructions.chunks(limits::EVENTS_MAX) {
             let events: Vec<_> =
@@ -42,7 +42,7 @@ impl EventService {
         events: &[UserEvent],
         decision: &Decision,
     ) -> Result<CommandOutcome, Failure> {
-        let (pending, mut total) = (self.begin_at_home(caller)?, Default::default());
+        let (pending, mut total) = (self.begin_at_home(caller).await?, Default::default());
         for part in events.chunks(limits::EVENTS_MAX) {
             let stored =
                 self.store_linked(&pending, part, CountingPolicy::from_decision(decision)).await;
@@ -51,8 +51,8 @@ impl EventService {
         Ok(total.0)
     }
 
-    fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents<'_>, Failure> {
-        let LocalUser { key, shard } = self.users.require_local_user(caller)?;
+    async fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents, Failure> {
+        let LocalUser { key, shard } = self.users.require_local_user(caller).await?;
         shard.group.require_log_version(LogVersion::THIRD)?;
         Ok(PendingEvents {
             key,

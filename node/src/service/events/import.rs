@@ -2,7 +2,7 @@
 //! home. Rows can make what is stored of a user stricter, but never laxer.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,8 +44,8 @@ pub struct ImportService {
 }
 
 /// The rows of one user in one call.
-struct UserRows<'a> {
-    user: LocalUser<'a>,
+#[derive(Default)]
+struct UserRows {
     /// The home, the age and the consent that the rows state together.
     stated: KnownUser,
     /// The events, each with its line.
@@ -59,14 +59,16 @@ impl Imports for ImportService {
         request: Request<Streaming<v1::ImportedEvent>>,
     ) -> RpcResult<ImportEventsResponse> {
         let (caller, stream) = self.events.context.accept(request)?;
-        self.events.users.require_local_user(&caller)?;
+        self.events.users.require_local_user(&caller).await?;
         let rows = collect_stream(stream, "events", limits::EVENTS_MAX).await?;
         let mut report = ImportEventsResponse::default();
-        let users = self.group_by_user(caller.require_token()?, rows, &mut report);
-        for shard in self.events.users.shards.iter() {
-            shard.group.read_barrier(COMMAND_TIMEOUT).await.map_err(Failure::from)?;
-        }
-        let imports: Vec<_> = users.into_iter().map(|user| self.import_user(user)).collect();
+        let token = caller.require_token()?;
+        let users = self.group_by_user(token, rows, &mut report);
+        self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
+        let imports: Vec<_> = users
+            .into_iter()
+            .map(|(subject, rows)| self.import_user(token, subject, rows))
+            .collect();
         let mut parts = futures::stream::iter(imports).buffer_unordered(CONCURRENT_USERS);
         while let Some(part) = parts.next().await {
             // The rows of other users may be stored by now.
@@ -111,21 +113,21 @@ impl ImportService {
         token: &VerifiedToken,
         rows: Vec<v1::ImportedEvent>,
         report: &mut ImportEventsResponse,
-    ) -> Vec<UserRows<'_>> {
+    ) -> BTreeMap<Subject, UserRows> {
         let mut users = BTreeMap::new();
         for (line, row) in (1..).zip(rows) {
             if let Err(failure) = self.add_row(token, (line, row), &mut users) {
                 report.leave_out(&failure.message, 1, [line]);
             }
         }
-        users.into_values().collect()
+        users
     }
 
-    fn add_row<'a>(
-        &'a self,
+    fn add_row(
+        &self,
         token: &VerifiedToken,
         (line, row): (u32, v1::ImportedEvent),
-        users: &mut BTreeMap<Subject, UserRows<'a>>,
+        users: &mut BTreeMap<Subject, UserRows>,
     ) -> Result<(), Failure> {
         let row = validate::validate_import_row(row)?;
         let home = row.home.unwrap_or_else(|| token.home.clone());
@@ -144,13 +146,7 @@ impl ImportService {
             gpc: GlobalPrivacyControl::Absent,
             stated_at: UnixMillis(0),
         };
-        let rows = match users.entry(row.person) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => {
-                let user = self.events.users.locate_subject(token, entry.key())?;
-                entry.insert(UserRows { user, stated: KnownUser::default(), events: Vec::new() })
-            }
-        };
+        let rows = users.entry(row.person).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
         rows.events.push((line, row.event));
         Ok(())
@@ -160,24 +156,25 @@ impl ImportService {
     /// or `None` for a user of another domain.
     async fn merge_rows(
         &self,
-        rows: &UserRows<'_>,
+        user: &LocalUser,
+        rows: &UserRows,
         report: &mut ImportEventsResponse,
     ) -> Result<Option<(StoredRequestFacts, ConsentState)>, Failure> {
         let (users, consent) = (&self.events.users, rows.stated.choices.consent);
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
-        let known = users.read_known(&rows.user)?;
+        let known = users.read_known(user)?;
         let lives_here = !known.has_left() && !known.facts.as_ref().is_some_and(is_abroad);
         let Some(stated) = rows.stated.facts.as_ref().filter(|_| lives_here) else {
             return Ok(None);
         };
         let merged =
-            users.merge_choices(&rows.user, UserClaim::Import(stated, consent), BEFORE_ANY_CHOICE);
+            users.merge_choices(user, UserClaim::Import(stated, consent), BEFORE_ANY_CHOICE);
         let KnownUser { mut choices, facts, .. } = match merged.await {
             // A tombstone is later than any row's consent.
             Err(failure) if failure.kind == ErrorKind::Stale => {
-                users.read_known(&rows.user)?.merge(UserClaim::Import(stated, Consent::None))?
+                users.read_known(user)?.merge(UserClaim::Import(stated, Consent::None))?
             }
             merged => merged?,
         };
@@ -191,17 +188,27 @@ impl ImportService {
         Ok(facts.map(|facts| (facts, choices)))
     }
 
-    async fn import_user(&self, mut rows: UserRows<'_>) -> Result<ImportEventsResponse, Failure> {
+    async fn import_user(
+        &self,
+        token: &VerifiedToken,
+        subject: Subject,
+        mut rows: UserRows,
+    ) -> Result<ImportEventsResponse, Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
-        let (LocalUser { key, shard }, now) = (rows.user, clock_monitor.now()?);
-        let mut report = ImportEventsResponse::default();
-        let Some((facts, choices)) = self.merge_rows(&rows, &mut report).await? else {
-            let lines = rows.events.iter().map(|(line, _)| *line).collect();
-            leave_out_all("the person has a home in another domain", lines, &mut report);
+        let (mut report, now) = (ImportEventsResponse::default(), clock_monitor.now()?);
+        let list_lines = || rows.events.iter().map(|(line, _)| *line).collect();
+        let user = match users.locate_subject(token, &subject).await {
+            Err(failure) if failure.kind != ErrorKind::Unavailable => {
+                leave_out_all(&failure.message, list_lines(), &mut report);
+                return Ok(report);
+            }
+            found => found?,
+        };
+        let Some((facts, choices)) = self.merge_rows(&user, &rows, &mut report).await? else {
+            leave_out_all("the person has a home in another domain", list_lines(), &mut report);
             return Ok(report);
         };
-        let law = context.resolve_law(&facts.home, &facts.location);
-        context.require_policy_lease()?;
+        let law = context.require_law(&facts.home, &facts.location)?;
         let request_facts = facts.to_request_facts(&choices);
         let decision = decide_with(&law, &request_facts);
         // Rows that are only counted leave no trace of their user.
@@ -209,11 +216,12 @@ impl ImportService {
         let places = (&facts.home, &facts.location);
         users.log_user_decision(
             "import",
-            is_linked.then_some(key),
+            is_linked.then_some(&user),
             places,
             &request_facts,
             &decision,
         )?;
+        let LocalUser { key, shard } = user;
         if shard.group.require_log_version(LogVersion::TENTH).is_err() {
             let undos = rows.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo);
             let lines = undos.map(|(line, _)| line).collect();

@@ -48,9 +48,9 @@ use crate::event_buffer::EventBuffer;
 use crate::users::{CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent};
 
 /// The events of one request that are not stored yet.
-struct PendingEvents<'a> {
+struct PendingEvents {
     key: UserKey,
-    shard: &'a UserShard,
+    shard: UserShard,
     events: Vec<UserEvent>,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
@@ -59,9 +59,9 @@ struct PendingEvents<'a> {
     timeout: Duration,
 }
 
-impl PendingEvents<'_> {
-    fn user(&self) -> LocalUser<'_> {
-        LocalUser { key: self.key, shard: self.shard }
+impl PendingEvents {
+    fn user(&self) -> LocalUser {
+        LocalUser { key: self.key, shard: self.shard.clone() }
     }
 
     /// Checks that all members of the group know the kinds of the events.
@@ -144,10 +144,17 @@ impl EventService {
         batch: EventBatch,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let verified = caller.require_scope(TokenScope::Events)?;
-        let law = self.context.resolve_law(&verified.home, &caller.location);
-        self.context.require_policy_lease()?;
+        let law = match self.context.require_law(&verified.home, &caller.location) {
+            // Home keeps a user's instructions, also under a location that is STRICT.
+            Err(_) if batch.events.iter().all(|event| event.kind.is_instruction()) => {
+                self.context.require_law(&verified.home, &verified.home)?;
+                let known = self.context.resolve_law(&verified.home, &caller.location);
+                self.context.policy.apply_leases(&known, (&verified.home, &caller.location))
+            }
+            law => law?,
+        };
         self.users.require_known_domain(caller, &law)?;
-        let LocalUser { key, shard } = self.users.locate_user(caller)?;
+        let LocalUser { key, shard } = self.users.locate_user(caller).await?;
         let now = self.clock_monitor.now()?;
         let pending = PendingEvents {
             shard,
@@ -159,7 +166,8 @@ impl EventService {
         };
         pending.check_kinds()?;
         let receipt = batch.receipt.as_deref();
-        let user = self.users.load_user_context(caller, receipt, &law).await?;
+        let user =
+            self.users.load_user_context(caller, Some(&pending.user()), receipt, &law).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
         if user.home_status == HomeStatus::Unreachable && self.is_home(&law) {
             return self.buffer_events(&law, pending, facts).await;
@@ -178,7 +186,8 @@ impl EventService {
             facts = self.add_stored_facts(&pending, newest)?;
             decision = decide_with(&law, &facts);
         }
-        self.users.log_events(caller, &facts, &decision)?;
+        let places = (caller.home(), &caller.location);
+        self.users.log_user_decision("events", user.at_home.as_ref(), places, &facts, &decision)?;
         match self.store_events(caller, &law, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),
@@ -189,7 +198,7 @@ impl EventService {
     /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age.
     fn add_stored_facts(
         &self,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
         let known = self.users.read_known(&pending.user())?;
@@ -205,10 +214,11 @@ impl EventService {
         caller: &VerifiedCaller,
         receipt: Option<&str>,
         law: &ApplicableLaw,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
     ) -> Option<RequestFacts> {
         pending.shard.group.read_barrier(self.context.time_limits.read_timeout).await.ok()?;
-        let user = self.users.load_user_context(caller, receipt, law).await.ok()?;
+        let user =
+            self.users.load_user_context(caller, Some(&pending.user()), receipt, law).await.ok()?;
         let is_confirmed = user.home_status == HomeStatus::Reachable;
         is_confirmed.then(|| user.request_facts(caller, self.context.anonymous_service))
     }
@@ -231,7 +241,7 @@ impl EventService {
         &self,
         caller: &VerifiedCaller,
         law: &ApplicableLaw,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         decision: &Decision,
     ) -> Result<v1::RecordEventsResponse, RecordError> {
         let placement = self.place_batch(decision, &pending.events);

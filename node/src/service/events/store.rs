@@ -75,7 +75,7 @@ impl EventService {
     /// Links or counts events, as far as the decision allows that here. Home keeps instructions in any case.
     pub(super) async fn store_as_decided(
         &self,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         decision: &Decision,
     ) -> Result<StoredEvents, RecordError> {
         let (counting, here) = (CountingPolicy::from_decision(decision), self.context.domain());
@@ -115,10 +115,10 @@ impl EventService {
 
     pub(super) async fn store_instructions(
         &self,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         events: &[UserEvent],
     ) -> Result<(CommandOutcome, u64), RecordError> {
-        let shard = pending.shard;
+        let shard = &pending.shard;
         let build = |_| {
             let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
             shard.builder.record_instructions(shard.group.reader(), &pending.key, events, when)
@@ -134,18 +134,19 @@ impl EventService {
         events: &[UserEvent],
         counting: CountingPolicy,
     ) -> Vec<(CountingPolicy, Vec<UserEvent>)> {
-        let is_confirmed = self.catalog_group.as_ref().is_some_and(|g| g.staleness().is_some());
+        let is_confirmed = self.catalog_group.as_ref().is_some_and(|g| g.staleness().is_some())
+            || self.context.policy.leases.is_alone();
         let catalog = self.item_catalog.view();
         counting.divide_events(events, |item| !is_confirmed || catalog.find_row(item).is_some())
     }
 
     pub(super) async fn store_linked(
         &self,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         events: &[UserEvent],
         counting: CountingPolicy,
     ) -> Result<(CommandOutcome, u64), RecordError> {
-        let shard = pending.shard;
+        let shard = &pending.shard;
         let mut stored = (CommandOutcome::default(), 0);
         let facts = pending.facts.for_log_version(shard.group.reader().log_version());
         for (counting, events) in self.divide_events(events, counting) {
@@ -169,11 +170,11 @@ impl EventService {
 
     async fn store_aggregate(
         &self,
-        pending: &PendingEvents<'_>,
+        pending: &PendingEvents,
         events: &[UserEvent],
         counting: CountingPolicy,
     ) -> Result<(CommandOutcome, u64), RecordError> {
-        let shard = pending.shard;
+        let shard = &pending.shard;
         let mut stored = (CommandOutcome::default(), 0);
         for (counting, events) in self.divide_events(events, counting) {
             let now = self.clock_monitor.now()?;
@@ -215,7 +216,7 @@ impl EventService {
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         for attempt in 0..BUILD_ATTEMPTS_MAX {
-            let command = build(attempt).map_err(Failure::from)?;
+            let command = shard.group.read(|_| build(attempt)).await?;
             match self.propose_events((shard, within), &command, decode).await {
                 Err(RecordError::Failed(failure)) if failure.kind == ErrorKind::Stale => {
                     let caught_up =

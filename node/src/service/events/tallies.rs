@@ -73,8 +73,8 @@ impl EventService {
         group: usize,
         changes: &[TallyChange],
     ) -> Result<CommandOutcome, Failure> {
-        let shard =
-            self.users.shards.iter().nth(group).ok_or_else(|| Failure::broken("no such group"))?;
+        let shard = &self.users.shards.shard_at(group, None);
+        shard.group.open().await?;
         shard.group.require_log_version(LogVersion::ELEVENTH)?;
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
@@ -170,8 +170,7 @@ impl EventService {
         let item = item
             .filter(|item| catalog.find_row(item).is_some())
             .ok_or(("item", "is not in the catalog"))?;
-        let group =
-            usize::from(id[0]).checked_rem(self.users.shards.iter().count()).unwrap_or_default();
+        let group = usize::from(id[0]) % self.users.shards.parts.len();
         let mark = [&id, &[kind as u8][..], item.as_str().as_bytes()].concat();
         let counts = kind.to_counts(1).into();
         Ok((!label.is_uncounted)

@@ -1,6 +1,6 @@
 //! Gathers the decisions about one user from the logs of all nodes of the domain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use std::time::Duration;
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
-use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
+use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{AnyLink, Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
@@ -20,6 +20,7 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
+use crate::cluster::wire::call_domestic;
 use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
@@ -30,8 +31,6 @@ use crate::users::read::{read_decision_subjects, read_unlinked_at};
 /// A node begins no further file of its log after this time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// A node that is down delays an export by this time.
-const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Searches the decision logs of this domain.
 pub(crate) struct DecisionFinder {
@@ -40,6 +39,8 @@ pub(crate) struct DecisionFinder {
     pub(crate) control: Arc<ControlState>,
     pub(crate) dir: PathBuf,
     pub(crate) scans: ScanQueue,
+    /// The length that each file had when it was last sealed.
+    pub(crate) sealed_lengths: tokio::sync::Mutex<BTreeMap<String, u64>>,
 }
 
 impl DecisionFinder {
@@ -71,7 +72,8 @@ impl DecisionFinder {
         export.lost_logs = self.list_lost_logs(&members);
         export.missing_nodes.retain(|node| !export.lost_logs.contains(node));
         export.missing_nodes.extend(export.lost_logs.iter().cloned());
-        let unlinked_at = read_unlinked_at(self.users.shards.shard_of(user)?.group.reader(), user)?;
+        let group = self.users.shards.shard_of(user).group;
+        let unlinked_at = group.read(|rows| read_unlinked_at(rows, user)).await?;
         records.retain(|(_, record)| Some(UnixMillis(record.at_ms)) > unlinked_at);
         // While a log is handed over, two nodes have it.
         records.sort_by(|(_, one), (_, other)| {
@@ -110,12 +112,8 @@ impl DecisionFinder {
         if *node == self.users.context.identity.node_id() {
             return timeout(CALL_TIMEOUT, self.search_own_log(search.clone())).await.ok()?.ok();
         }
-        let link = timeout(DIAL_TIMEOUT, self.mesh.get_or_dial(node)).await.ok()?.ok()?;
-        let AnyLink::Domestic(link) = &*link else { return None };
-        let search = Pinned::new(self.users.context.domain().clone(), search.encode_to_vec());
-        let cleared = clear_for_peer(&search, &PeerDomain::new(node.domain.clone())).ok()?;
-        let target = RpcTarget::without_group(RpcMethod::DecisionSearch);
-        FoundDecisions::decode(link.call_pinned(target, cleared, CALL_TIMEOUT).await.ok()?).ok()
+        let call = (RpcMethod::DecisionSearch, search.encode_to_vec());
+        call_domestic(&self.mesh, node, call, CALL_TIMEOUT).await
     }
 
     pub(crate) async fn search_for_peer(
@@ -135,10 +133,11 @@ impl DecisionFinder {
         self.users.context.decision_log.wait_for_queue().await;
         let user = search.row_key.as_slice().try_into().map(UserKey::from_bytes);
         let user = user.map_err(|_| Failure::invalid_field("row_key", "a row key has 32 bytes"))?;
-        let shard = self.users.shards.shard_of(&user)?;
+        let shard = self.users.shards.shard_of(&user);
         // The user may have got a key a moment ago. Without a quorum, this replica's rows must do.
         let _ = shard.group.read_barrier(self.users.context.time_limits.read_timeout).await;
-        let names = read_decision_subjects(shard.group.reader(), &shard.cipher, &user)?;
+        let names =
+            shard.group.read(|rows| read_decision_subjects(rows, &shard.cipher, &user)).await?;
         let subjects = [names.current.into(), names.unstored.into(), search.row_key];
         let scan = move || {
             find_decisions(&dir, (&subjects, search.before_ms), || Instant::now() < deadline)

@@ -1,4 +1,4 @@
-//! Copies the decision log of a node that leaves the domain.
+//! Fetches the files of a node's decision log: for an audit, or since the node leaves the domain.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -20,14 +20,16 @@ use super::DecisionFinder;
 use crate::decision_log::folder::{find_place, list_files, list_logs};
 use crate::service::remote_domain::call_node;
 
-const PART_BYTES: usize = 512 << 10;
+pub(in crate::service) const PART_BYTES: usize = 512 << 10;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// A list of files waits this long for their heads.
+const SEAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn disk_failure(error: io::Error) -> Failure {
     Failure::new(ErrorKind::Broken, format!("the decision log can't be copied: {error}"))
 }
 
-fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionFiles> {
+pub(super) fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionFiles> {
     let (mut answer, logs) = (DecisionFiles::default(), list_logs(dir)?);
     if let Some((log, name)) = request.name.split_once('/') {
         let path =
@@ -62,37 +64,48 @@ impl DecisionFinder {
         if !from.is_domestic() {
             return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
         }
+        let answer = self.read_own_files(request).await?.encode_to_vec();
+        Ok(RpcReply::Pinned(Pinned::new(self.users.context.domain().clone(), answer.into())))
+    }
+
+    async fn read_own_files(&self, request: DecisionFileRequest) -> Result<DecisionFiles, Failure> {
+        if request.name.is_empty() {
+            self.users.context.decision_log.wait_for_queue().await;
+            // An audit says how much is left unsealed.
+            let _ = tokio::time::timeout(SEAL_TIMEOUT, self.seal_files()).await;
+        }
         let dir = self.dir.clone();
-        self.users.context.decision_log.wait_for_queue().await;
+        self.scans.run_scan(move || read_files(&dir, &request)).await?.map_err(disk_failure)
+    }
+
+    /// Fetches a part of a node's file. Without a name, it fetches the lengths of all its files.
+    pub(in crate::service) async fn fetch_part(
+        &self,
+        node: &NodeId,
+        name: &str,
+        offset: u64,
+    ) -> Result<DecisionFiles, Failure> {
+        let request = DecisionFileRequest { name: name.to_owned(), offset };
+        if *node == self.users.context.identity.node_id() {
+            return self.read_own_files(request).await;
+        }
         let answer =
-            self.scans.run_scan(move || read_files(&dir, &request)).await?.map_err(disk_failure)?;
-        Ok(RpcReply::Pinned(Pinned::new(
-            self.users.context.domain().clone(),
-            answer.encode_to_vec().into(),
-        )))
+            call_node(&self.mesh, node, RpcMethod::DecisionFiles, &request, CALL_TIMEOUT).await;
+        let silent =
+            || Failure::unavailable(format!("{} does not send its decision log", node.name));
+        answer.and_then(|bytes| DecisionFiles::decode(bytes).ok()).ok_or_else(silent)
     }
 
     /// Copies all logs of another node. A repeated call copies only what is new.
     pub(crate) async fn adopt_logs(&self, node: &NodeId) -> Result<(), Failure> {
-        let fetch = async |name: &str, offset| {
-            let request = DecisionFileRequest { name: name.to_owned(), offset };
-            let answer =
-                call_node(&self.mesh, node, RpcMethod::DecisionFiles, &request, CALL_TIMEOUT).await;
-            let silent = || {
-                Failure::new(
-                    ErrorKind::Unavailable,
-                    format!("{} does not send its decision log", node.name),
-                )
-            };
-            answer.and_then(|bytes| DecisionFiles::decode(bytes).ok()).ok_or_else(silent)
-        };
         // A log's `members` sorts after its records. So a log counts only once it is whole.
-        let lengths = fetch("", 0).await?.lengths;
+        let lengths = self.fetch_part(node, "", 0).await?.lengths;
         for (name, length) in &lengths {
             let Some(path) = find_place(&self.dir, name) else { continue };
             let mut offset = fs::metadata(&path).map_or(0, |file| file.len());
             while offset < *length {
-                let (part, path) = (fetch(name, offset).await?.content, path.clone());
+                let (part, path) =
+                    (self.fetch_part(node, name, offset).await?.content, path.clone());
                 offset = if part.is_empty() { *length } else { offset + part.len() as u64 };
                 self.scans
                     .run_scan(move || append_part(&path, &part))

@@ -3,6 +3,7 @@
 mod decisions;
 mod handover;
 mod scan_queue;
+mod sealing;
 
 use std::sync::Arc;
 
@@ -12,13 +13,15 @@ use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
 pub(crate) use self::decisions::DecisionFinder;
+pub(super) use self::handover::PART_BYTES;
 pub(crate) use self::scan_queue::ScanQueue;
+pub(super) use self::sealing::describe_head;
 use super::UserService;
 use super::caller::VerifiedCaller;
 use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
-use crate::users::read::{EventReader, TimePosition};
+use crate::users::read::{EventReader, TimePosition, has_rows, read_complaints};
 use crate::users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
 
 /// The bytes of a page's events. The rest of a message is for blocks and decisions.
@@ -28,10 +31,10 @@ impl UserService {
     pub(super) async fn export_user_data(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         request: &v1::ExportRequest,
     ) -> Result<v1::ExportResponse, Failure> {
-        let (shard, before) = (user.shard, validate::parse_decisions_before(request)?);
+        let (shard, before) = (&user.shard, validate::parse_decisions_before(request)?);
         let after = parse_page(request.page())?;
         if shard.group.read_barrier(self.context.time_limits.read_timeout).await.is_err() {
             self.users.ensure_fresh(user).await?;
@@ -61,6 +64,11 @@ impl UserService {
         self.decisions
             .add_decisions(caller.require_token()?, &user.key, before, &mut export)
             .await?;
+        let reader = shard.group.reader();
+        export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
+        let complaints =
+            shard.group.read(|rows| read_complaints(rows, &shard.cipher, &user.key)).await?;
+        export.complaints.clone_from(self.context.open_local(&complaints)?);
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
         {
@@ -71,18 +79,32 @@ impl UserService {
         Ok(export)
     }
 
+    /// Returns whether the domain has rows or decisions of a user.
+    pub(super) async fn is_known(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<bool, Failure> {
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        if has_rows(user.shard.group.reader(), &user.key)? {
+            return Ok(true);
+        }
+        let mut export = v1::ExportResponse::default();
+        self.decisions.add_decisions(caller.require_token()?, &user.key, None, &mut export).await?;
+        Ok(!export.decisions.is_empty())
+    }
+
     /// Runs a read that may go through all events of a user.
     pub(super) async fn scan_events<T: Send + 'static>(
         &self,
-        user: &LocalUser<'_>,
-        scan: impl FnOnce(EventReader<'_>) -> Result<T, UserReadError> + Send + 'static,
+        user: &LocalUser,
+        scan: impl FnOnce(EventReader<'_>) -> Result<T, UserReadError> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
-        let (reader, cipher, key) =
-            (user.shard.group.reader().clone(), Arc::clone(&user.shard.cipher), user.key);
-        Ok(self
-            .event_scans
-            .run_scan(move || scan(EventReader::open(&reader, &cipher, &key)?))
-            .await??)
+        let run = |rows| {
+            let (scan, cipher, key) = (scan.clone(), Arc::clone(&user.shard.cipher), user.key);
+            self.event_scans.try_scan(move || scan(EventReader::open(&rows, &cipher, &key)?))
+        };
+        user.shard.group.scan(run).await
     }
 }
 

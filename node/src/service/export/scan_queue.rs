@@ -20,6 +20,14 @@ impl ScanQueue {
         Self { offload, turns: Arc::new(Semaphore::new(CONCURRENT_SCANS)) }
     }
 
+    /// Runs a scan that may fail.
+    pub(crate) async fn try_scan<T: Send + 'static, E: Into<Failure> + Send + 'static>(
+        &self,
+        scan: impl FnOnce() -> Result<T, E> + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.run_scan(scan).await?.map_err(Into::into)
+    }
+
     /// Runs a scan. It keeps its turn even if its caller gives up.
     pub(crate) async fn run_scan<T: Send + 'static>(
         &self,

@@ -17,6 +17,7 @@ use bailiwick_proto::v1;
 use bailiwick_proto::v1::law_server::Law;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
+use futures::future::{OptionFuture, join};
 use jiff::civil::Date;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response};
@@ -127,7 +128,16 @@ impl LawService {
 
     /// Returns the ledger with all that was committed. Without a leader, staff still see this replica's.
     async fn read_ledger(&self) -> Arc<Ledger> {
-        let _ = self.rollout.client.group.read_barrier(BARRIER_TIMEOUT).await;
+        let LawRollout { client, order, .. } = &*self.rollout;
+        let has_own_order = order.leases.has_own_order();
+        // A suspension begins with this read, so a cut must not hold it up.
+        let within = if has_own_order { BARRIER_TIMEOUT / 4 } else { BARRIER_TIMEOUT };
+        let shared = (!order.leases.is_alone()).then(|| client.group.read_barrier(within));
+        join(
+            OptionFuture::from(shared),
+            OptionFuture::from(has_own_order.then(|| order.read_order())),
+        )
+        .await;
         self.rollout.ledger()
     }
 
@@ -163,7 +173,13 @@ impl LawService {
                 "the control group has no quorum; nothing was changed",
             )
         };
-        group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
+        let ledger = self.rollout.ledger();
+        // The first keys come by `control`, and so does all law until the upgrade is finalized.
+        if !(self.rollout.order.leases.has_own_order() && ledger.has_staff(self.context.domain()))
+            || matches!(&action, StaffAction::Activate { draft } if ledger.concerns_others(draft))
+        {
+            group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
+        }
         group.require_log_version(LogVersion::FOURTH)?;
         let turn = self.rollout.staff_turn.lock().await;
         self.rollout

@@ -13,6 +13,7 @@ use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_net::{Mesh, RpcMethod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
+use bailiwick_proto::store::DomainStatement;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::future::join_all;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::cluster::{ClockMonitor, ControlClient};
 use crate::control::ControlState;
+use crate::domain_order::DomainOrder;
 use crate::service::ServiceContext;
 use crate::service::remote_domain::call_node;
 
@@ -29,6 +31,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a node waits for statements that it was asked about.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(600);
 const CALL_TIMEOUT: Duration = Duration::from_millis(900);
+/// If `control` has not taken a statement within this time, the nodes get it directly.
+const PASS_TIMEOUT: Duration = Duration::from_millis(400);
 /// The wait beyond a lease, for clocks that run at different speeds.
 const LEASE_MARGIN: Duration = Duration::from_secs(1);
 
@@ -38,10 +42,11 @@ pub(crate) struct LawRollout {
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) control: Arc<ControlState>,
     pub(crate) client: Arc<ControlClient>,
+    pub(crate) order: Arc<DomainOrder>,
     /// One wrong clock must not shorten the wait of a loosening.
     pub(crate) clock: ClockMonitor,
-    /// The time at which this node first saw each spreading change, by its position.
-    pub(crate) first_seen: Mutex<BTreeMap<u64, Instant>>,
+    /// The time at which this node first saw each spreading change, by its signature.
+    pub(crate) first_seen: Mutex<BTreeMap<Vec<u8>, Instant>>,
     /// Held for each statement of staff, so that parallel ones can't all pass a bound.
     pub(crate) staff_turn: tokio::sync::Mutex<()>,
 }
@@ -65,15 +70,40 @@ impl LawRollout {
     /// Signs and commits a statement. One that the ledger refuses never leaves this node, so no leader can keep it for
     /// a time when it would count.
     pub(crate) async fn state(&self, content: Content) -> Result<(), Failure> {
-        let (ledger, now) = (self.ledger(), self.clock.now()?);
+        if !self.order.takes_content(&content) {
+            return match self.sign_checked(&self.ledger(), content)? {
+                Some(statement) => self.client.commit_statement(statement).await,
+                None => Ok(()),
+            };
+        }
+        self.order.append_statement(|ledger| self.sign_checked(ledger, content.clone())).await?;
+        let _ = timeout(PASS_TIMEOUT, self.order.pass_statements()).await;
+        let view = self.control.view();
+        if let Some(last) = view.waiting_of(self.context.domain()).last() {
+            let linked = view.nodes.keys().filter(|node| self.mesh.has_link(node));
+            join_all(Vec::from_iter(
+                linked.map(|node| self.order.send_notice(node, &last.signature)),
+            ))
+            .await;
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the ledger says the same already.
+    fn sign_checked(
+        &self,
+        ledger: &Ledger,
+        content: Content,
+    ) -> Result<Option<DomainStatement>, Failure> {
+        let now = self.clock.now()?;
         let bounded = match &content {
             Content::Staff(signed) => ledger.check_bounds(self.context.domain(), signed, now),
             _ => Ok(()),
         };
         let statement = self.client.signer.sign_statement(content, now);
         match ledger.judge(&statement).and(bounded) {
-            Ok(_) => self.client.commit_statement(statement).await,
-            Err(LedgerRefusal::AlreadyStated) => Ok(()),
+            Ok(()) => Ok(Some(statement)),
+            Err(LedgerRefusal::AlreadyStated) => Ok(None),
             Err(refusal) => Err(refusal.into()),
         }
     }
@@ -82,7 +112,11 @@ impl LawRollout {
         let now = self.clock.now()?;
         // The peers' median corrects a clock, but other domains must not move the start ahead either.
         for draft in self.ledger().due_drafts(self.context.domain(), now.min(self.context.now())) {
-            self.state(Content::Start(draft)).await?;
+            if !self.ledger().concerns_others(&draft)
+                || self.client.group.read_barrier(CALL_TIMEOUT).await.is_ok()
+            {
+                self.state(Content::Start(draft)).await?;
+            }
         }
         Ok(())
     }
@@ -90,28 +124,55 @@ impl LawRollout {
     /// States how far all nodes have come, if that ends the spreading of a change.
     pub(super) async fn settle_changes(&self) -> Result<(), Failure> {
         let ledger = self.ledger();
-        let spreading: Vec<u64> = ledger.spreading_positions(self.context.domain()).collect();
-        let Some(newest) = spreading.iter().copied().max() else { return Ok(()) };
-        let outwaited = self.find_outwaited(&spreading);
-        let positions =
-            self.fetch_positions(&ledger, newest).await.into_iter().map(|(_, position)| position);
-        let confirmed =
-            if is_planted(Mutant::SettleEarly) { positions.max() } else { positions.min() };
-        match confirmed.flatten().max(outwaited) {
-            Some(reached) => self.state(Content::Settle(reached.min(newest))).await,
+        let to_signature = |position: u64| {
+            Some((
+                position,
+                ledger.list_statements(position.checked_sub(1)?).next()?.signature.clone(),
+            ))
+        };
+        let spreading: BTreeMap<_, _> =
+            ledger.spreading_positions(self.context.domain()).filter_map(to_signature).collect();
+        let Some((&newest, signature)) = spreading.last_key_value() else { return Ok(()) };
+        let (outwaited, has_own_order) =
+            (self.find_outwaited(&spreading), self.order.leases.has_own_order());
+        let positions = match has_own_order {
+            true => {
+                let confirm = |node| async move {
+                    self.order.send_notice(node, signature).await.then_some(newest)
+                };
+                join_all(Vec::from_iter(ledger.nodes().keys().map(confirm))).await
+            }
+            false => self
+                .fetch_positions(&ledger, newest)
+                .await
+                .into_iter()
+                .map(|(_, position)| position)
+                .collect(),
+        };
+        let confirmed = if is_planted(Mutant::SettleEarly) {
+            positions.into_iter().max()
+        } else {
+            positions.into_iter().min()
+        };
+        let reached = confirmed.flatten().max(outwaited).map(|reached| reached.min(newest));
+        match reached.and_then(to_signature) {
+            Some((_, signature)) if has_own_order => {
+                self.state(Content::SettleStatement(signature)).await
+            }
+            Some((position, _)) => self.state(Content::Settle(position)).await,
             None => Ok(()),
         }
     }
 
     /// Returns the newest position that is older than any lease from before it.
-    fn find_outwaited(&self, spreading: &[u64]) -> Option<u64> {
+    fn find_outwaited(&self, spreading: &BTreeMap<u64, Vec<u8>>) -> Option<u64> {
         let mut first_seen = self.first_seen.lock();
-        first_seen.retain(|position, _| spreading.contains(position));
+        first_seen.retain(|seen, _| spreading.values().any(|signature| signature == seen));
         let wait = self.context.time_limits.policy_lease + LEASE_MARGIN;
-        let is_old = |position: &u64| {
-            first_seen.entry(*position).or_insert_with(Instant::now).elapsed() > wait
+        let is_old = |(_, signature): &(&u64, &Vec<u8>)| {
+            first_seen.entry(signature.to_vec()).or_insert_with(Instant::now).elapsed() > wait
         };
-        spreading.iter().copied().filter(is_old).max()
+        spreading.iter().filter(is_old).map(|(position, _)| *position).max()
     }
 
     /// Asks all nodes for their positions. Each waits briefly until it has reached `wanted`.
@@ -130,6 +191,9 @@ impl LawRollout {
     async fn fetch_position(&self, node: &NodeId, wanted: u64) -> Option<u64> {
         if *node == self.context.identity.node_id() {
             return Some(self.ledger().position());
+        }
+        if self.order.leases.is_alone() && !self.mesh.has_link(node) {
+            return None;
         }
         let request = LedgerHead { position: wanted, digest: Vec::new() };
         let call = call_node(&self.mesh, node, RpcMethod::LedgerHead, &request, CALL_TIMEOUT);

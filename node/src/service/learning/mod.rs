@@ -119,9 +119,9 @@ impl TrainingService {
         }
         let back = RollBackModel { from };
         match self.learning.control_group()?.require_log_version(LogVersion::FIFTH) {
-            Ok(()) => self.learning.commit_action(Action::RollBack(back), allowed_by).await,
+            Ok(()) => self.learning.order.commit_action(Action::RollBack(back), allowed_by).await,
             Err(_) => {
-                self.learning.control_client.commit(Change::RollBackModel(back), allowed_by).await
+                self.learning.order.client.commit(Change::RollBackModel(back), allowed_by).await
             }
         }
     }
@@ -146,6 +146,6 @@ impl TrainingService {
             sha256: model.sha256,
             released_by: format!("{} ({allowed_by})", asked.by),
         };
-        self.learning.commit_action(Action::Release(release), allowed_by).await
+        self.learning.order.commit_action(Action::Release(release), allowed_by).await
     }
 }

@@ -24,10 +24,9 @@ impl TrainingService {
     pub(super) async fn report_status(&self) -> v1::LearningStatus {
         let (view, own) = (self.learning.circle_view(), self.learning.domain());
         let plan = view.plan_circles(self.learning.settings.circles.as_ref(), None);
-        let domains = join_all(
-            view.control.domains.keys().map(|domain| self.report_domain(&view, &plan, domain)),
-        )
-        .await;
+        let domains =
+            join_all(view.list_domains().map(|domain| self.report_domain(&view, &plan, domain)))
+                .await;
         let models = view.lawful_models(own);
         let (active, before, waiting) = tokio::join!(
             self.report_model(models.active.as_ref()),

@@ -13,7 +13,6 @@ use crate::service::caller::VerifiedCaller;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
 use crate::service::{ErasureService, RemoteDomainClient};
-use crate::users::read::read_erasure;
 
 /// The user waits this long for other domains. Slower ones are asked again in the background.
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -39,12 +38,12 @@ impl ErasureService {
     pub(in crate::service) async fn erase_former_homes(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         receipt: &[u8; 32],
         asked: UnixMillis,
     ) -> Result<Vec<String>, Failure> {
-        let (shard, law) = (user.shard, self.context.resolve_law(caller.home(), caller.home()));
-        let slices = read_erasure(shard.group.reader(), receipt)?.map(|erasure| erasure.slices);
+        let (shard, law) = (&user.shard, self.context.resolve_law(caller.home(), caller.home()));
+        let slices = shard.read_erasure(receipt).await?.map(|erasure| erasure.slices);
         let is_known =
             |domain: &DomainId| slices.iter().flatten().any(|(known, _)| known == domain);
         let client = self.users.remote_domains.with_timeout(FIRST_ATTEMPT_TIMEOUT);

@@ -31,7 +31,7 @@ impl UserService {
         from: &VerifiedPeer,
         request: HandoverRequest,
     ) -> Result<RpcReply, Failure> {
-        let user = self.users.locate_for_home(from, &request.token)?;
+        let user = self.users.locate_for_home(from, &request.token).await?;
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
             let now = self.context.now();
             self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
@@ -44,7 +44,7 @@ impl UserService {
         from: &VerifiedPeer,
         request: HandoverRequest,
     ) -> Result<RpcReply, Failure> {
-        let user = self.users.locate_for_home(from, &request.token)?;
+        let user = self.users.locate_for_home(from, &request.token).await?;
         let refused =
             || Failure::new(ErrorKind::Refused, "no history may go to the sender's domain");
         let FormerUser { record, reach } =
@@ -58,7 +58,7 @@ impl UserService {
     /// Reads the events after a position. The first page also has the interests.
     pub(super) async fn read_history_page(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         interests: DeclaredInterests,
         after: Vec<u8>,
     ) -> Result<HistoryPage, Failure> {
@@ -77,7 +77,7 @@ impl UserService {
         request: FormerErasureRequest,
     ) -> Result<RpcReply, Failure> {
         let erasure = request.erasure.unwrap_or_default();
-        let user = self.users.locate_for_home(from, &erasure.token)?;
+        let user = self.users.locate_for_home(from, &erasure.token).await?;
         let had_user = self.read_newest_record(&user).await?.is_some();
         if had_user {
             if let Some(seen) = &request.fingerprint
@@ -92,7 +92,7 @@ impl UserService {
 
     pub(super) async fn build_handover(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         new_home: &DomainId,
     ) -> Result<Handover, Failure> {
         let former = self.read_former_user(user).await?;
@@ -134,7 +134,7 @@ impl UserService {
     }
 
     /// Returns `None` for an unknown user, and for a visitor's slice, which stays where it is.
-    async fn read_former_user(&self, user: &LocalUser<'_>) -> Result<Option<FormerUser>, Failure> {
+    async fn read_former_user(&self, user: &LocalUser) -> Result<Option<FormerUser>, Failure> {
         let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
         let facts = record.facts.as_ref();
         let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));

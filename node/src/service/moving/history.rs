@@ -17,7 +17,7 @@ use prost::Message as _;
 use super::{UserMove, unfinished_move, unreadable_answer};
 use crate::blobs::sha256_of;
 use crate::service::user::access::LocalUser;
-use crate::users::read::EventReader;
+use crate::users::read::{EventReader, RowReader};
 use crate::users::{CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord};
 
 const NOT_LINKED: &str =
@@ -39,7 +39,7 @@ pub(super) struct MovedHistory {
 pub(super) enum HistorySource<'a> {
     FormerHome(&'a DomainId),
     /// Another user of this domain, with the interests and the decision of that user.
-    Guest(&'a LocalUser<'a>, &'a DeclaredInterests, &'a Decision),
+    Guest(&'a LocalUser, &'a DeclaredInterests, &'a Decision),
 }
 
 impl UserMove<'_> {
@@ -88,13 +88,12 @@ impl UserMove<'_> {
                 self.service.users.read_known(&self.user)?.merge(UserClaim::Token(&stated))?;
             let stored = known.facts.unwrap_or(stated);
             let facts = stored.to_request_facts(&record.consent);
-            let decision =
-                decide_with(&self.service.context.resolve_law(&stored.home, &stored.home), &facts);
-            self.service.context.require_policy_lease()?;
+            let law = self.service.context.require_law(&stored.home, &stored.home)?;
+            let decision = decide_with(&law, &facts);
             if logged.replace(facts) != Some(facts) {
                 self.service.users.log_user_decision(
                     if matches!(source, HistorySource::Guest(..)) { "merge" } else { "move" },
-                    Some(self.user.key),
+                    Some(&self.user),
                     (&stored.home, &stored.home),
                     &facts,
                     &decision,
@@ -112,7 +111,14 @@ impl UserMove<'_> {
                 true => Some(ERASED),
                 false => self.add_interests(&page, &record, &decision).await?,
             });
-            let events = self.select_events(&page, &record, &decision, &mut moved)?;
+            let select = |rows| {
+                let mut found = MovedHistory::default();
+                let selected = self.select_events(&rows, (&page, &record), &decision, &mut found);
+                std::future::ready(selected.map(|events| (events, found)))
+            };
+            let (events, found) = self.user.shard.group.scan(select).await?;
+            moved.events += found.events;
+            moved.left_behind.extend(found.left_behind);
             let outcome =
                 self.service.events.store_moved_events(self.caller, &events, &decision).await?;
             moved.events += outcome.accepted + outcome.duplicates;
@@ -125,14 +131,15 @@ impl UserMove<'_> {
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
     fn select_events(
         &self,
-        page: &HistoryPage,
-        record: &UserRecord,
+        rows: &RowReader,
+        (page, record): (&HistoryPage, &UserRecord),
         decision: &Decision,
         moved: &mut MovedHistory,
     ) -> Result<Vec<UserEvent>, Failure> {
         let days = i64::from(decision.policy.limits.get(LimitKind::EventsDays));
-        let (shard, oldest) = (self.user.shard, self.service.context.now().plus_ms(-days * DAY_MS));
-        let stored = EventReader::open(shard.group.reader(), &shard.cipher, &self.user.key)?;
+        let (shard, oldest) =
+            (&self.user.shard, self.service.context.now().plus_ms(-days * DAY_MS));
+        let stored = EventReader::open(rows, &shard.cipher, &self.user.key)?;
         let blocked: BTreeSet<_> = record.blocked_items.iter().map(|block| &block.item).collect();
         let mut selected = Vec::new();
         for row in &page.events {
@@ -191,7 +198,7 @@ impl UserMove<'_> {
         if !decision.trace.storable_signals.contains(Signal::Explicit) {
             return Ok(Some(NOT_LINKED));
         }
-        let shard = self.user.shard;
+        let shard = &self.user.shard;
         let when =
             CommandTime { asked_at: self.caller.asked_at, proposed_at: self.service.context.now() };
         let build =

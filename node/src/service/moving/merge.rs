@@ -30,7 +30,7 @@ const DROPPED: &str =
 /// One of the two users of a merge.
 struct MergeParty<'a> {
     caller: &'a VerifiedCaller,
-    user: LocalUser<'a>,
+    user: LocalUser,
     /// The token's facts, with the age that holds.
     facts: StoredRequestFacts,
 }
@@ -70,7 +70,7 @@ impl UserService {
         caller: &VerifiedCaller,
         request: &v1::MergeRequest,
     ) -> Result<v1::MergeResponse, Failure> {
-        let account = self.open_party(caller, self.users.require_local_user(caller)?).await?;
+        let account = self.open_party(caller, self.users.require_local_user(caller).await?).await?;
         // The caller's own token is fine, so a client must not take this for a reason to renew it.
         let invalid = |failure: Failure| match failure.kind {
             ErrorKind::Unauthenticated => refuse_guest(ErrorKind::Invalid, &failure.message),
@@ -82,13 +82,15 @@ impl UserService {
         let guest_caller = self.context.caller_from_token(&request.token).map_err(invalid)?;
         guest_caller.require_scope(TokenScope::Person).map_err(invalid)?;
         let guest =
-            self.users.require_local_user(&guest_caller).map_err(|failure| match failure.kind {
-                ErrorKind::Stale => refuse_guest(
-                    ErrorKind::Refused,
-                    "its home is in another domain, and no history crosses a border by a merge",
-                ),
-                _ => invalid(failure),
-            })?;
+            self.users.require_local_user(&guest_caller).await.map_err(
+                |failure| match failure.kind {
+                    ErrorKind::Stale => refuse_guest(
+                        ErrorKind::Refused,
+                        "its home is in another domain, and no history crosses a border by a merge",
+                    ),
+                    _ => invalid(failure),
+                },
+            )?;
         let guest = self.open_party(&guest_caller, guest).await?;
         let was_merged = self.check_parties(&account, &guest).await?;
         self.join_parties(&account, &guest, was_merged).await.map_err(mark_half_done)
@@ -97,7 +99,7 @@ impl UserService {
     async fn open_party<'a>(
         &self,
         caller: &'a VerifiedCaller,
-        user: LocalUser<'a>,
+        user: LocalUser,
     ) -> Result<MergeParty<'a>, Failure> {
         user.shard.group.require_log_version(LogVersion::ELEVENTH)?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
@@ -200,7 +202,7 @@ impl UserService {
         let attempt = UserMove {
             service: self,
             caller: account.caller,
-            user: account.user,
+            user: account.user.clone(),
             client: self.users.remote_domains.with_timeout(super::CALL_TIMEOUT),
             erase_rest: false,
             erased_at: self.users.read_known(&account.user)?.erased_at,
@@ -219,7 +221,7 @@ impl UserService {
 
     async fn store_refusals(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         refusing: &ConsentState,
         was_merged: bool,
         asked_at: UnixMillis,
@@ -233,11 +235,12 @@ impl UserService {
 
     async fn store_merge(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         others: MergedRow,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let (shard, when) = (user.shard, CommandTime { asked_at, proposed_at: self.context.now() });
+        let (shard, when) =
+            (&user.shard, CommandTime { asked_at, proposed_at: self.context.now() });
         let build =
             || shard.builder.record_merge(shard.group.reader(), &user.key, others.clone(), when);
         let (committed, _) = self.users.propose_with_retry(shard, build).await?;

@@ -39,7 +39,7 @@ const ADVICE: &str = "The former home keeps your data for now. GET /v1/me/export
 struct UserMove<'a> {
     service: &'a UserService,
     caller: &'a VerifiedCaller,
-    user: LocalUser<'a>,
+    user: LocalUser,
     client: RemoteDomainClient,
     erase_rest: bool,
     /// The time of the user's last erasure. Nothing from before it comes along.
@@ -52,7 +52,7 @@ impl UserService {
         caller: &VerifiedCaller,
         request: &v1::MoveRequest,
     ) -> Result<v1::MoveResponse, Failure> {
-        let user = self.users.require_local_user(caller)?;
+        let user = self.users.require_local_user(caller).await?;
         let (domains, not_asked) = self.choose_domains(caller, request)?;
         let client = self.users.remote_domains.with_timeout(CALL_TIMEOUT);
         let erase_rest = request.erase_rest;
@@ -141,10 +141,7 @@ impl UserService {
     }
 
     /// Reads a user's rows as the group's leader has them.
-    async fn read_newest_record(
-        &self,
-        user: &LocalUser<'_>,
-    ) -> Result<Option<UserRecord>, Failure> {
+    async fn read_newest_record(&self, user: &LocalUser) -> Result<Option<UserRecord>, Failure> {
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let found = read::read_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
         found.map(|record| self.context.open_local(&record).cloned()).transpose()

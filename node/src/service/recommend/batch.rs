@@ -49,7 +49,7 @@ impl RecommendService {
         (caller.verified, caller.wants_receipt) = (user.sub.map(|_| verified), false);
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
         if caller.verified.is_some() {
-            let user = self.users.locate_user(&caller)?;
+            let user = self.users.locate_user(&caller).await?;
             let was_erased =
                 crate::users::read::read_erased_at(user.shard.group.reader(), &user.key)?.is_some();
             if was_erased && !self.users.read_known(&user)?.has_rows {

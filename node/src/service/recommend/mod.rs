@@ -38,7 +38,7 @@ use crate::recommend::{
     check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
     recommend_items, unmet_constraints_to_proto,
 };
-use crate::users::{UserRecord, release_popular_items};
+use crate::users::{UserRecord, release_popular_items, release_shared_counts};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;
@@ -127,8 +127,11 @@ impl RecommendService {
             check()?;
         }
         let shown = self.page_key.open_token(query.page.as_deref(), caller.user_identity())?;
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        let mut user = self.users.load_user_context(caller, query.receipt.as_deref(), &law).await?;
+        // A user's blocks also hold while their home is STRICT for lack of a lease.
+        let known = self.context.resolve_law(caller.home(), &caller.location);
+        let mut user =
+            self.users.load_user_context(caller, None, query.receipt.as_deref(), &known).await?;
+        let law = self.context.policy.apply_leases(&known, (caller.home(), &caller.location));
         let facts = RequestFacts {
             purpose: query.purpose,
             local_hour: query.local_hour,
@@ -136,8 +139,12 @@ impl RecommendService {
         };
         let decision = user.annotate(decide_with(&law, &facts));
         let list = self.label_list(caller, &query.row, &law, &decision)?;
-        let (log_id, text_id) =
-            self.users.log_list(caller, &facts, &decision, (list.nonce, &list.label))?;
+        let (log_id, text_id) = self.users.log_list(
+            (caller, user.at_home.as_ref()),
+            &facts,
+            &decision,
+            (list.nonce, &list.label),
+        )?;
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
@@ -151,7 +158,7 @@ impl RecommendService {
             self.events.count_list(&list.label, person);
         }
         answer.receipt = user.receipt;
-        answer.home_edge = self.home_edge_url(law.home.domain.as_ref());
+        answer.home_edge = self.home_edge_url(known.home.domain.as_ref());
         answer.served_by = Some(self.context.served_by());
         answer.took_ms = began.elapsed().as_secs_f64() * 1000.0;
         Ok(answer)
@@ -187,7 +194,7 @@ impl RecommendService {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<(Option<Pinned<UserRecord>>, ProfileSource), Failure> {
-        let LocalUser { key, shard } = self.users.locate_user(caller)?;
+        let LocalUser { key, shard } = self.users.locate_user(caller).await?;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
         shard.group.ensure_fresh(age_max, within).await?;
@@ -230,6 +237,8 @@ impl RecommendService {
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
+        let rows = Vec::from_iter(ranking.items.iter().map(|item| item.row));
+        self.users.count_served_list(caller, decision, &catalog, &rows);
         let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page =
@@ -254,15 +263,23 @@ impl RecommendService {
         })
     }
 
-    fn popular_items(&self, decision: &Decision) -> PopularItems {
+    pub(super) fn popular_items(&self, decision: &Decision) -> PopularItems {
         if !decision.granted_signals.contains(Signal::Aggregate) {
             return Arc::new(Vec::<(ItemId, f64)>::new());
         }
         let k_min = decision.k_min();
-        let lists_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
-        let groups = self.users.shards.iter().map(|shard| &*shard.popularity);
-        self.popularity_cache
-            .get_or_compute(k_min, lists_ms, || release_popular_items(groups, k_min))
+        let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
+        let release = || match self.users.shards.list_popularity() {
+            Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),
+            None => {
+                release_shared_counts(lists.as_ref().map_or(&[], |lists| &lists.popular), k_min)
+            }
+        };
+        self.popularity_cache.get_or_compute(
+            k_min,
+            lists.as_ref().map_or(0, |lists| lists.stamp.built_ms),
+            release,
+        )
     }
 
     fn home_edge_url(&self, home: Option<&DomainId>) -> Option<String> {

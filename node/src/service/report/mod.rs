@@ -15,15 +15,15 @@ use tonic::{Request, Response};
 
 use self::days::DaySums;
 use self::experiments::report_experiments;
-use super::EventService;
 use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;
+use super::{EventService, UserShard};
 use crate::users::StoredTally;
 use crate::users::read::read_tallies;
 
 const DAYS_DEFAULT: u32 = 30;
 
-fn format_day(day: u32) -> String {
+pub(super) fn format_day(day: u32) -> String {
     bailiwick_core::ids::UnixMillis(i64::from(day) * DAY_MS)
         .utc_date()
         .unwrap_or_default()
@@ -53,9 +53,7 @@ impl EventService {
     async fn build_report(&self, request: &v1::GetReportRequest) -> Result<v1::Report, Failure> {
         let (context, now) = (&self.context, self.context.now());
         self.flush_lists().await;
-        for shard in self.users.shards.iter() {
-            shard.group.read_barrier(context.time_limits.write_timeout).await?;
-        }
+        let shards = self.users.shards.list_confirmed(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;
         let k_min = context.policy.find_longest_limit(context.domain(), LimitKind::KMin, now);
@@ -64,10 +62,11 @@ impl EventService {
         let only_row = request.row.as_deref().filter(|row| !row.is_empty()).map(shorten_row_name);
         let mut sums = DaySums::default();
         for day in first..=today {
-            sums.add_day(day, self.read_cells(day)?, k_min, only_row);
+            sums.add_day(day, read_cells(&shards, day).await?, k_min, only_row);
             tokio::task::yield_now().await;
         }
-        let (arms, catalog) = (self.read_cells(0)?, self.item_catalog.view());
+        let arms = read_cells(&shards, 0).await?;
+        let catalog = self.item_catalog.view();
         let running = catalog.named_rows().iter().filter_map(|(name, row)| {
             Some((shorten_row_name(name).to_owned(), row.experiment.as_ref()?.id))
         });
@@ -77,12 +76,15 @@ impl EventService {
             (context.domain().to_string(), format_day(first), format_day(today));
         Ok(v1::Report { domain, from, until, k_min, experiments, ..sums.into_report() })
     }
+}
 
-    fn read_cells(&self, day: u32) -> Result<Vec<(ListLabel, StoredTally)>, Failure> {
-        let mut cells = Vec::new();
-        for shard in self.users.shards.iter() {
-            cells.extend(read_tallies(shard.group.reader(), day)?);
-        }
-        Ok(cells)
+async fn read_cells(
+    shards: &[UserShard],
+    day: u32,
+) -> Result<Vec<(ListLabel, StoredTally)>, Failure> {
+    let mut cells = Vec::new();
+    for shard in shards {
+        cells.extend(shard.group.scan(|rows| async move { Ok(read_tallies(&rows, day)?) }).await?);
     }
+    Ok(cells)
 }

@@ -11,11 +11,14 @@ use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::UsersRefusal;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 
 use crate::cluster::{CommittedCommand, GroupError};
 use crate::consent_receipt::ReceiptSigner;
 use crate::crypto::UserKey;
+use crate::service::audit::UnsentCensus;
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
 use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState};
@@ -35,20 +38,21 @@ impl From<users::CommandRefusal> for Failure {
     }
 }
 
-/// A user whose rows may be read and changed on this node.
-#[derive(Clone, Copy)]
-pub(in crate::service) struct LocalUser<'a> {
+/// A user of this domain, with the rows that one request has of them.
+#[derive(Clone)]
+pub(in crate::service) struct LocalUser {
     pub(in crate::service) key: UserKey,
-    pub(in crate::service) shard: &'a UserShard,
+    pub(in crate::service) shard: UserShard,
 }
 
 /// Access to the users of this domain, and to the consent of all others.
 pub struct UserAccess {
     pub(in crate::service) context: Arc<ServiceContext>,
-    pub(in crate::service) shards: UserShards,
+    pub(in crate::service) shards: Arc<UserShards>,
     pub(in crate::service) remote_domains: RemoteDomainClient,
     pub(in crate::service) trust: SharedTrust,
     pub(in crate::service) receipt_signer: ReceiptSigner,
+    pub(in crate::service) census: UnsentCensus,
 }
 
 impl UserAccess {
@@ -56,12 +60,13 @@ impl UserAccess {
     #[must_use]
     pub fn new(
         context: Arc<ServiceContext>,
-        shards: UserShards,
+        shards: Arc<UserShards>,
         remote_domains: RemoteDomainClient,
         trust: SharedTrust,
         receipt_signer: ReceiptSigner,
     ) -> Self {
-        Self { context, shards, remote_domains, trust, receipt_signer }
+        let census = UnsentCensus::new(&context.log_id_key);
+        Self { context, shards, remote_domains, trust, receipt_signer, census }
     }
 
     /// The users of this domain, by group.
@@ -71,12 +76,12 @@ impl UserAccess {
     }
 
     /// Returns the caller's shard if this domain is the caller's home.
-    pub(in crate::service) fn require_local_user(
+    pub(in crate::service) async fn require_local_user(
         &self,
         caller: &VerifiedCaller,
-    ) -> Result<LocalUser<'_>, Failure> {
+    ) -> Result<LocalUser, Failure> {
         match self.find_home_domain(caller)? {
-            Some(home) if home == *self.context.domain() => self.locate_user(caller),
+            Some(home) if home == *self.context.domain() => self.locate_user(caller).await,
             Some(home) => Err(wrong_home(&home)),
             None => Err(self.describe_lack_of_domain(caller)),
         }
@@ -87,11 +92,11 @@ impl UserAccess {
     pub(in crate::service) async fn require_stored_user(
         &self,
         caller: &VerifiedCaller,
-    ) -> Result<LocalUser<'_>, Failure> {
+    ) -> Result<LocalUser, Failure> {
         if self.find_home_domain(caller)?.is_some() {
-            return self.require_local_user(caller);
+            return self.require_local_user(caller).await;
         }
-        let user = self.locate_user(caller)?;
+        let user = self.locate_user(caller).await?;
         self.ensure_fresh(&user).await?;
         match users::read::has_traces(user.shard.group.reader(), &user.key)? {
             true => Ok(user),
@@ -149,22 +154,21 @@ impl UserAccess {
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
-    pub(in crate::service) fn locate_user(
+    pub(in crate::service) async fn locate_user(
         &self,
         caller: &VerifiedCaller,
-    ) -> Result<LocalUser<'_>, Failure> {
+    ) -> Result<LocalUser, Failure> {
         let token = caller.require_token()?;
-        self.locate_subject(token, token.user_subject())
+        self.locate_subject(token, token.user_subject()).await
     }
 
     /// Returns the place of a user's rows, unless the stored user lives where the token's issuer may not speak.
-    pub(in crate::service) fn locate_subject(
+    pub(in crate::service) async fn locate_subject(
         &self,
         token: &VerifiedToken,
         subject: &Subject,
-    ) -> Result<LocalUser<'_>, Failure> {
-        let key = self.shards.user_key(&token.issuer, subject);
-        let user = LocalUser { key, shard: self.shards.shard_of(&key)? };
+    ) -> Result<LocalUser, Failure> {
+        let user = self.locate_key(self.shards.user_key(&token.issuer, subject)).await?;
         if !token.names_only_some_users() {
             return Ok(user);
         }
@@ -182,13 +186,19 @@ impl UserAccess {
         is_allowed.then_some(user).ok_or_else(|| TokenRefusal::Home.into())
     }
 
+    pub(in crate::service) async fn locate_key(&self, key: UserKey) -> Result<LocalUser, Failure> {
+        let shard = self.shards.shard_of(&key);
+        shard.group.open().await?;
+        Ok(LocalUser { key, shard })
+    }
+
     /// Returns the place of a token's user, for a peer of the home that the token names. So a domain that only saw a
     /// traveler's token can neither fetch nor erase anything with it.
-    pub(in crate::service) fn locate_for_home(
+    pub(in crate::service) async fn locate_for_home(
         &self,
         from: &VerifiedPeer,
         token: &str,
-    ) -> Result<LocalUser<'_>, Failure> {
+    ) -> Result<LocalUser, Failure> {
         let caller = self.context.caller_from_token(token)?;
         check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
         self.context.require_policy_lease()?;
@@ -200,14 +210,11 @@ impl UserAccess {
             let words = "the sender's domain is not this person's home";
             return Err(Failure::new(ErrorKind::Refused, words));
         }
-        self.locate_user(&caller)
+        self.locate_user(&caller).await
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.
-    pub(in crate::service) async fn ensure_fresh(
-        &self,
-        user: &LocalUser<'_>,
-    ) -> Result<(), Failure> {
+    pub(in crate::service) async fn ensure_fresh(&self, user: &LocalUser) -> Result<(), Failure> {
         let limits = &self.context.time_limits;
         Ok(user.shard.group.ensure_fresh(limits.consent_age_max, limits.read_timeout).await?)
     }
@@ -221,7 +228,7 @@ impl UserAccess {
     ) -> Result<(CommittedCommand, CommandOutcome), Failure> {
         let limits = &self.context.time_limits;
         for _ in 0..BUILD_ATTEMPTS_MAX {
-            let command = self.context.open_local(&build()?)?.clone();
+            let command = self.context.open_local(&shard.group.read(|_| build()).await?)?.clone();
             let committed = shard.group.propose(command, limits.write_timeout).await?;
             match CommandOutcome::decode(&committed.outcome) {
                 Err(refused) if refused.code == UsersRefusal::Erased => {
@@ -233,11 +240,28 @@ impl UserAccess {
         Err(Failure::new(ErrorKind::Overloaded, "this person is erased again and again"))
     }
 
+    /// Proposes an unsealed change of log version 11, and waits until this replica has applied it.
+    pub(in crate::service) async fn commit_plain(
+        &self,
+        shard: &UserShard,
+        change: Change,
+    ) -> Result<(u64, CommandOutcome), Failure> {
+        shard.group.open().await?;
+        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        let build = || Ok(shard.builder.encode_command(change.clone(), self.context.now()));
+        let (committed, outcome) = self.propose_with_retry(shard, build).await?;
+        shard
+            .group
+            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
+            .await?;
+        Ok((committed.log_index, outcome))
+    }
+
     /// Signs a receipt of a local user's consent and blocks.
     pub(in crate::service) fn issue_local_receipt(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         consent: &ConsentState,
     ) -> Option<String> {
         let record = user.shard.read_user(&user.key).ok()?;

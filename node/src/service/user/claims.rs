@@ -14,10 +14,7 @@ use crate::users::{CommandTime, CountingPolicy, KnownUser, StoredRequestFacts, U
 
 impl UserAccess {
     /// Returns what this replica knows about a user.
-    pub(in crate::service) fn read_known(
-        &self,
-        user: &LocalUser<'_>,
-    ) -> Result<KnownUser, Failure> {
+    pub(in crate::service) fn read_known(&self, user: &LocalUser) -> Result<KnownUser, Failure> {
         let known =
             read::read_known_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
         self.context.open_local(&known).cloned()
@@ -26,7 +23,7 @@ impl UserAccess {
     /// Stores the choices after a claim of a move or an import, and returns all that is known then.
     pub(in crate::service) async fn merge_choices(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         claim: UserClaim<'_>,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
@@ -42,11 +39,11 @@ impl UserAccess {
 
     async fn merge_choices_once(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         claim: UserClaim<'_>,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
-        let (known, shard) = (self.read_known(user)?, user.shard);
+        let (known, shard) = (self.read_known(user)?, &user.shard);
         let merged = known.merge(claim)?;
         if let Some(patch) = known.choices.derive_patch(&merged.choices) {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };
@@ -62,7 +59,7 @@ impl UserAccess {
     /// unknown user, only a child's token is worth a row: a later import must not make an adult of it.
     pub(in crate::service) async fn note_facts(
         &self,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         (stated, asked_at): (&StoredRequestFacts, UnixMillis),
         is_stored: bool,
     ) -> Result<(), Failure> {
@@ -81,7 +78,7 @@ impl UserAccess {
     pub(in crate::service) async fn note_token(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
         stored: Option<&StoredRequestFacts>,
     ) {
         let mut stated = caller.facts_at_home(self.context.anonymous_service);
@@ -109,7 +106,7 @@ impl UserAccess {
     pub(in crate::service) async fn note_token_of_change(
         &self,
         caller: &VerifiedCaller,
-        user: &LocalUser<'_>,
+        user: &LocalUser,
     ) {
         if let Ok(known) = self.read_known(user) {
             self.note_token(caller, user, known.facts.as_ref()).await;
@@ -118,7 +115,7 @@ impl UserAccess {
 
     async fn store_facts(
         &self,
-        LocalUser { key, shard }: &LocalUser<'_>,
+        LocalUser { key, shard }: &LocalUser,
         facts: &StoredRequestFacts,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 //! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. The switch then counts as off, so no
 //! stored signal is granted and none is dropped. The decision itself would give no reason for the poorer answer.
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
@@ -39,6 +40,8 @@ pub(in crate::service) struct UserContext {
     pub(in crate::service) consent_source: ConsentSource,
     /// The items that the user has blocked. They are never shown.
     pub(in crate::service) blocked: Vec<ItemId>,
+    /// The user at home, if some holder of the rows answers.
+    pub(in crate::service) at_home: Option<LocalUser>,
     /// The user's rows; `None` away from home.
     pub(in crate::service) person: Option<Pinned<UserRecord>>,
     /// A fresh consent receipt; `None` away from home.
@@ -55,6 +58,7 @@ impl UserContext {
             toggle: PersonalizationToggle::Unset,
             home_status: HomeStatus::Reachable,
             blocked: Vec::new(),
+            at_home: None,
             person: None,
             receipt: None,
         }
@@ -78,6 +82,7 @@ impl UserContext {
             home_status,
             consent_source: ConsentSource::Read,
             blocked: facts.blocked_items,
+            at_home: None,
             person: None,
             receipt: None,
         }
@@ -96,6 +101,7 @@ impl UserContext {
             home_status: HomeStatus::Reachable,
             consent_source: ConsentSource::Read,
             blocked,
+            at_home: None,
             person: Some(record),
             receipt,
         }
@@ -138,6 +144,7 @@ impl UserAccess {
     pub(in crate::service) async fn load_user_context(
         &self,
         caller: &VerifiedCaller,
+        located: Option<&LocalUser>,
         receipt: Option<&str>,
         law: &ApplicableLaw,
     ) -> Result<UserContext, Failure> {
@@ -147,10 +154,20 @@ impl UserAccess {
         match &law.home.domain {
             None => Ok(UserContext::anonymous()),
             Some(home) if home == self.context.domain() => {
-                match self.load_home_context(caller, receipt, home).await? {
-                    Some(user) => Ok(user),
-                    None => Ok(self.consent_from_receipt(caller, receipt, home_domain(law))),
-                }
+                let at_home = match located {
+                    Some(user) => Some(user.clone()),
+                    None => match self.locate_user(caller).await {
+                        Err(failure) if failure.kind == ErrorKind::Unavailable => None,
+                        found => Some(found?),
+                    },
+                };
+                let context = match &at_home {
+                    Some(user) => self.load_home_context(caller, user, receipt, home).await?,
+                    None => None,
+                };
+                let context = context
+                    .unwrap_or_else(|| self.consent_from_receipt(caller, receipt, Some(home)));
+                Ok(UserContext { at_home, ..context })
             }
             Some(home) => {
                 let asked = match (&caller.token, caller.home_unreachable) {
@@ -171,10 +188,10 @@ impl UserAccess {
     async fn load_home_context(
         &self,
         caller: &VerifiedCaller,
+        user: &LocalUser,
         receipt: Option<&str>,
         home: &DomainId,
     ) -> Result<Option<UserContext>, Failure> {
-        let user = self.locate_user(caller)?;
         let LocalUser { key, shard } = user;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
@@ -188,10 +205,10 @@ impl UserAccess {
         {
             return Ok(None);
         }
-        let record = shard.read_user(&key)?;
+        let record = shard.read_user(key)?;
         let open = self.context.open_local(&record)?;
         if *open != UserRecord::default() {
-            self.note_token(caller, &user, open.facts.as_ref()).await;
+            self.note_token(caller, user, open.facts.as_ref()).await;
         }
         let mut consent = open.consent.clone();
         if is_planted(Mutant::StaleConsent) && consent.consent != Consent::None {
@@ -234,10 +251,6 @@ impl UserAccess {
         );
         read.inspect_err(|refusal| tracing::debug!(%refusal, "a receipt was rejected")).ok()
     }
-}
-
-fn home_domain(law: &ApplicableLaw) -> Option<&DomainId> {
-    law.home.domain.as_ref()
 }
 
 /// Returns the part of the user's history that `granted` lets the ranking read. Blocked items are always in it.

@@ -4,4 +4,3 @@ pub(super) mod access;
 mod claims;
 pub(super) mod context;
 pub(super) mod revision_tracker;
-pub(super) mod shards;

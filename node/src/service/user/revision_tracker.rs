@@ -7,22 +7,22 @@ use bailiwick_core::ids::GroupId;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
 
-use crate::cluster::RaftGroups;
 use crate::control::ControlState;
 use crate::revision::{GroupIncarnation, GroupRevision, RevisionKeys};
+use crate::shards::UserShards;
 
-/// Mints revisions of this node's groups, and waits for them.
+/// Mints revisions of the groups that this node reads, and waits for them.
 pub struct RevisionTracker {
     keys: RevisionKeys,
-    groups: RaftGroups,
+    shards: Arc<UserShards>,
     control: Arc<ControlState>,
 }
 
 impl RevisionTracker {
-    /// A tracker for `groups`.
+    /// A tracker for the catalog and for `shards`.
     #[must_use]
-    pub fn new(keys: RevisionKeys, groups: RaftGroups, control: Arc<ControlState>) -> Self {
-        Self { keys, groups, control }
+    pub fn new(keys: RevisionKeys, shards: Arc<UserShards>, control: Arc<ControlState>) -> Self {
+        Self { keys, shards, control }
     }
 
     /// The id that all groups got when the cluster was created.
@@ -38,16 +38,23 @@ impl RevisionTracker {
             .ok()
     }
 
-    /// Waits until this replica has applied the revision, if there is one.
+    /// Waits until the reads that follow have the revision, if there is one.
     pub(in crate::service) async fn wait_for(&self, revision: Option<&str>) -> Result<(), Failure> {
         let Some(text) = revision.filter(|text| !text.is_empty() && !self.keys.is_foreign(text))
         else {
             return Ok(());
         };
-        let incarnation = |group: &GroupId| self.groups.get(group).map(|_| self.incarnation());
-        let revision = self.keys.verify(text, incarnation)?;
-        let Some(group) = self.groups.get(&revision.group) else { return Ok(()) };
+        let (shards, groups) = (&self.shards, &self.shards.groups);
+        let is_known =
+            |group: &GroupId| groups.get(group).is_some() || shards.find(group).is_some();
+        let revision =
+            self.keys.verify(text, |group| is_known(group).then(|| self.incarnation()))?;
         let timeout = Duration::from_millis(limits::REVISION_WAIT_MS_MAX);
-        Ok(group.wait_applied(revision.log_index, timeout).await?)
+        if let Some(shard) = shards.find(&revision.group) {
+            shard.group.wait_applied(revision.log_index, timeout).await?;
+        } else if let Some(group) = groups.get(&revision.group) {
+            group.wait_applied(revision.log_index, timeout).await?;
+        }
+        Ok(())
     }
 }

@@ -12,7 +12,10 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::user_writer::UserWriter;
-use super::{anonymous_events, erase, event_rows, expire, user_events};
+use super::{
+    anonymous_events, cases, domain_order, erase, event_rows, expire, log_heads, tallies,
+    user_events,
+};
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::users::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
@@ -72,8 +75,13 @@ pub(in crate::users) fn apply_command(
     let mut batch = CommandBatch::new(cipher, view, at);
     let only_wishes = matches!(part, AppliedPart::WishesAfter(time) if now > time);
     let has_heads = at.log_version >= LogVersion::TENTH;
+    let has_audits = at.log_version >= LogVersion::ELEVENTH;
+    let has_order = at.log_version >= LogVersion::TWELFTH;
     let outcome = match &command.change {
-        Some(Change::Aggregate(_) | Change::Expire(_)) if only_wishes => {
+        Some(Change::Aggregate(_) | Change::Census(_)) if only_wishes => {
+            Ok(CommandOutcome::default())
+        }
+        Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
             Ok(CommandOutcome::default())
         }
         Some(Change::Person(change)) => change_user(&mut batch, change, now, only_wishes),
@@ -81,7 +89,24 @@ pub(in crate::users) fn apply_command(
         Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
         Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
         Some(Change::Expire(change)) if has_heads => expire::apply(&mut batch, change, now),
-        Some(Change::Expire(_)) | None => Err(CommandRefusal::unknown_change().into()),
+        Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
+        Some(Change::LogHead(head)) if has_audits => log_heads::extend_head(&mut batch, head),
+        Some(Change::Census(change)) if has_audits => tallies::add_to_census(&mut batch, change),
+        Some(Change::Statement(row)) if has_order => {
+            domain_order::append_statement(&mut batch, row)
+        }
+        Some(Change::HomeLearning(row)) if has_order => {
+            domain_order::replace_learning(&mut batch, row)
+        }
+        Some(
+            Change::Expire(_)
+            | Change::DeskCase(_)
+            | Change::LogHead(_)
+            | Change::Census(_)
+            | Change::Statement(_)
+            | Change::HomeLearning(_),
+        )
+        | None => Err(CommandRefusal::unknown_change().into()),
     };
     let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
     if is_newer && at.log_version >= LogVersion::THIRD {
@@ -131,7 +156,10 @@ fn change_user(
     }
     erasure.check_not_erased_since(asked_at)?;
     let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, now)?;
-    writer.note_use(now);
+    // An answer of staff is no use by the user.
+    if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
+        writer.note_use(now);
+    }
     let outcome = match body {
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
         Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
@@ -139,7 +167,10 @@ fn change_user(
         Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
             record_merge(batch, &writer, others)
         }
-        Body::Merged(_) => Err(missing()),
+        Body::Complaint(row) if batch.log_version() >= LogVersion::ELEVENTH => {
+            cases::record_complaint(batch, &writer, row)
+        }
+        Body::Merged(_) | Body::Complaint(_) => Err(missing()),
         Body::Events(_) => Ok(CommandOutcome::default()),
     }?;
     writer.finish(batch).map(|()| outcome)

@@ -14,10 +14,10 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, ErasePerson, Expire, LinkedEvents, MergedRow,
-    NoteErased, PersonBody, PersonChange, SliceNote, TallyChange, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvent, AggregateEvents, ComplaintRow, ErasePerson, Expire,
+    LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, SliceNote, TallyChange,
+    UsersCommand, WrappedKey,
 };
-use bailiwick_raft::store::reader::StateReader;
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
@@ -26,6 +26,7 @@ use ring::rand::SystemRandom;
 use super::anonymous_events::{event_marks, order_mark};
 use super::apply::{decode_command, parse_user_key};
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
+use crate::users::read::RowReader;
 use crate::users::read::{UserReadError, read_erasure_record, read_salt, read_wrapped_key};
 use crate::users::rows::consent::{ConsentPatch, DeclaredInterests};
 use crate::users::rows::counters::{CountingPolicy, day_of};
@@ -100,9 +101,11 @@ pub struct UserErasure {
     pub earlier_receipt: Option<[u8; 32]>,
     /// The days that the user's pack gives for an erasure.
     pub deadline_days: u32,
+    /// Whether a search has found neither rows nor decisions of the user.
+    pub is_unknown: bool,
 }
 
-/// Builds the commands of one group. It reads keys and salts from the local replica.
+/// Builds the commands of one group. It reads keys and salts from the group's rows.
 ///
 /// `now` comes from the clock of the leader or the proposer. No code that applies a command reads a clock.
 pub struct CommandBuilder {
@@ -135,7 +138,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`], here and in the methods below.
     pub fn put_consent(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         patch: ConsentPatch,
         when: impl Into<CommandTime>,
@@ -152,7 +155,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn put_interests(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         interests: &DeclaredInterests,
         when: impl Into<CommandTime>,
@@ -167,7 +170,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_linked_events(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         events: &[UserEvent],
         facts: Option<&StoredRequestFacts>,
@@ -190,7 +193,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_instructions(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         events: &[UserEvent],
         when: CommandTime,
@@ -208,7 +211,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_slice(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         domain: &DomainId,
         now: UnixMillis,
@@ -223,12 +226,26 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_merge(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         others: MergedRow,
         when: CommandTime,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_user_change(reader, user, Body::Merged(others), when)
+    }
+
+    /// Stores a complaint, or its answer.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_complaint(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        row: ComplaintRow,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Complaint(row), when)
     }
 
     /// Erases all data of the user. The builder reads nothing: the erasure covers all rows that exist when it
@@ -253,6 +270,7 @@ impl CommandBuilder {
             learnable: erase.is_trainable,
             is_move: erase.is_move,
             deadline_days: erase.deadline_days,
+            is_unknown: erase.is_unknown,
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
         };
         Ok(self.encode_command(Change::Erase(change), now))
@@ -306,7 +324,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_anonymous_events(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         events: &[UserEvent],
         counting: CountingPolicy,
@@ -335,7 +353,7 @@ impl CommandBuilder {
     /// [`CommandBuildError`].
     pub fn record_tallies(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         tallies: &[TallyChange],
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -350,7 +368,7 @@ impl CommandBuilder {
 
     fn build_aggregate(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         now: UnixMillis,
         build_body: impl FnOnce(&DataKey) -> AggregateBody,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
@@ -366,7 +384,7 @@ impl CommandBuilder {
 
     fn build_user_change(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
         change: Body,
         when: CommandTime,
@@ -393,7 +411,7 @@ impl CommandBuilder {
     /// Returns the user's data key, or a fresh key for a new user.
     fn get_or_create_key(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         user: &UserKey,
     ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
         if let Some(wrapped) = read_wrapped_key(reader, user)? {
@@ -406,7 +424,7 @@ impl CommandBuilder {
 
     fn get_or_create_salt(
         &self,
-        reader: &StateReader,
+        reader: &RowReader,
         day: u32,
     ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
         let stored = read_salt(reader)?.filter(|row| row.day == day);
@@ -418,7 +436,8 @@ impl CommandBuilder {
         Ok((salt, wrapped))
     }
 
-    fn encode_command(&self, change: Change, now: UnixMillis) -> Pinned<Bytes> {
+    /// Builds a command that needs no sealing.
+    pub(crate) fn encode_command(&self, change: Change, now: UnixMillis) -> Pinned<Bytes> {
         let command = UsersCommand {
             format: FORMAT,
             at_ms: now.0,
@@ -473,25 +492,30 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
             cipher.unwrap_marks_key(&user, &marks)?;
         }
-        Some(Change::Erased(_) | Change::Expire(_)) => {}
+        Some(
+            Change::Erased(_)
+            | Change::Expire(_)
+            | Change::DeskCase(_)
+            | Change::LogHead(_)
+            | Change::Census(_)
+            | Change::Statement(_)
+            | Change::HomeLearning(_),
+        ) => {}
         None => return Err(CommandRefusal::unknown_change().into()),
     }
     Ok(())
 }
 
 /// Checks that the user may store more events. The number of stored events is estimated.
-fn check_room_for_events(reader: &StateReader, user: &UserKey) -> Result<(), CommandBuildError> {
-    let mut sampled = 0;
-    for (kind, end) in
-        [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)]
-    {
+fn check_room_for_events(reader: &RowReader, user: &UserKey) -> Result<(), CommandBuildError> {
+    let kinds = [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)];
+    let [rows, buckets] = kinds.map(|(kind, end)| {
         let [from, to] =
             [0, end].map(|id| kind.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id.to_be_bytes()]));
         let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
-        sampled +=
-            reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)?.len();
-    }
-    match sampled < SAMPLED_EVENTS_MAX {
+        reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)
+    });
+    match rows?.len() + buckets?.len() < SAMPLED_EVENTS_MAX {
         true => Ok(()),
         false => {
             let reason = format!("about {EVENTS_MAX} events are stored, no more fit");

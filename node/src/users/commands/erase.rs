@@ -84,7 +84,16 @@ pub(in crate::users) fn apply(
             None => skip_damaged(UserWriter::open_without_head(batch, &user)),
         };
     }
-    if let Some(writer) = opened? {
+    let opened = opened?;
+    if batch.log_version() >= LogVersion::ELEVENTH {
+        row.found = Some(opened.is_some() || !change.is_unknown);
+        if let Some(receipt) = &change.earlier_receipt {
+            let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(receipt))?;
+            row.found_earlier =
+                earlier.is_some_and(|it| it.found != Some(false) || it.found_earlier);
+        }
+    }
+    if let Some(writer) = opened {
         let key_row = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, &user));
         row.epoch =
             row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);

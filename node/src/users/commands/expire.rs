@@ -7,6 +7,8 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::anonymous_events::delete_expired_marks;
 use super::apply::parse_user_key;
+use super::cases::delete_complaint;
+use super::log_heads::note_expired_head;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::users::rows::bucket::key_to_bound;
@@ -50,10 +52,17 @@ pub(super) fn apply(
             break;
         }
         // A user who can't be read does not stop the others.
-        batch.try_part(|batch| expire_user(batch, &user, (limits, now), &mut progress))?;
+        batch.try_part(|batch| {
+            expire_user(batch, &user, (limits, now), change.is_reset, &mut progress)
+        })?;
     }
     for key in &change.rows {
         if batch.get(key).is_some_and(|value| is_row_expired(key, &value, change)) {
+            match UsersRowKind::from_key(key) {
+                Some(UsersRowKind::Case) => delete_complaint(batch, key),
+                Some(UsersRowKind::LogHead) => note_expired_head(batch, key)?,
+                _ => {}
+            }
             batch.delete(key.clone());
         }
     }
@@ -76,6 +85,7 @@ fn expire_user(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
     (limits, now): (RetentionLimits, UnixMillis),
+    is_reset: bool,
     progress: &mut ExpiryProgress,
 ) -> Result<(), ApplyError> {
     let Some(mut writer) = UserWriter::open(batch, user)? else { return Ok(()) };
@@ -84,21 +94,20 @@ fn expire_user(
         return writer.finish(batch).map(|()| progress.outcome.is_unfinished = true);
     };
     // The user may have come back since the scan.
-    let is_unused = head.is_unused(limits);
+    let is_unused = is_reset || head.is_unused(limits);
     let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
-    if is_finished && is_unused && !has_lasting_wishes(batch, &writer) {
+    if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer) {
         writer.update_counters(batch, &Default::default())?;
         delete_user(batch, user);
         return Ok(());
     }
     if is_finished && is_unused {
         batch.delete(writer.row_key(UsersRowKind::Interests));
-        writer
-            .head
-            .iter_mut()
-            .for_each(|head| (head.profile, head.used_ms) = (ProfileRow::default(), None));
+        if let Some(head) = &mut writer.head {
+            (head.profile, head.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
+        }
     }
     if let Some(head) = writer.head.as_mut().filter(|head| head.has_expired_items(limits)) {
         head.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);

@@ -3,9 +3,12 @@
 pub(super) mod anonymous_events;
 pub(crate) mod apply;
 pub(super) mod builder;
+mod cases;
+mod domain_order;
 pub(super) mod erase;
 mod event_rows;
 mod expire;
+mod log_heads;
 mod tallies;
 mod undo;
 pub(super) mod user_events;

@@ -1,13 +1,13 @@
-//! Adds lists and reactions to the cells of the report.
+//! Adds lists and reactions to the cells of the reports.
 
 use bailiwick_core::report::TallyCounts;
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::store::{ListLabel, TallyChange, TallyRow};
+use bailiwick_proto::store::{CensusChange, ListLabel, TallyChange, TallyRow};
 
 use crate::crypto::DataKey;
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::outcome::{ApplyError, CommandRefusal, skip_damaged};
-use crate::users::rows::tally::{StoredTally, tally_key};
+use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::users::rows::tally::{StoredTally, census_key, census_to_row, row_to_census, tally_key};
 
 /// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
 /// bits mean nothing once the day has ended. An experiment must know a person again on a later day.
@@ -40,4 +40,19 @@ pub(super) fn add_tally(
     }
     let seed = u128::from_le_bytes(salt.keyed_hash("people", &[])) as u64;
     add_to_cell(tally_key(day, &ListLabel { variant, ..cell }), 0, seed)
+}
+
+/// Adds a node's counts to the cells of the census.
+pub(super) fn add_to_census(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &CensusChange,
+) -> Result<CommandOutcome, ApplyError> {
+    for (label, mut cell) in change.cells.iter().cloned().map(row_to_census) {
+        let key = census_key(label.day, &label);
+        if let Some(stored) = skip_damaged(batch.get_plain(&key))?.flatten() {
+            cell.add_cell(&row_to_census(stored).1);
+        }
+        batch.put_plain(key, &census_to_row(label, cell))?;
+    }
+    Ok(CommandOutcome::default())
 }

@@ -3,9 +3,8 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
-use bailiwick_raft::store::reader::StateReader;
 
-use super::{UserReadError, scan_all};
+use super::{RowReader, UserReadError, scan_all};
 use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, counter_key_to_item, pair_key_to_items};
@@ -37,7 +36,7 @@ pub struct GroupCounts {
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn read_counts(reader: &StateReader) -> Result<GroupCounts, UserReadError> {
+pub fn read_counts(reader: &RowReader) -> Result<GroupCounts, UserReadError> {
     Ok(GroupCounts {
         items: read_counters(reader, UsersRowKind::Counter, counter_key_to_item)?,
         pairs: read_counters(reader, UsersRowKind::Pair, pair_key_to_items)?,
@@ -45,7 +44,7 @@ pub fn read_counts(reader: &StateReader) -> Result<GroupCounts, UserReadError> {
 }
 
 fn read_counters<K>(
-    reader: &StateReader,
+    reader: &RowReader,
     kind: UsersRowKind,
     parse_key: fn(&[u8]) -> Option<K>,
 ) -> Result<Vec<(K, GroupCount)>, UserReadError> {

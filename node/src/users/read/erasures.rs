@@ -6,9 +6,8 @@ use bailiwick_core::ids::{DomainId, IdError, UnixMillis};
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{self, ErasedLearning, ErasureRow};
-use bailiwick_raft::store::reader::StateReader;
 
-use super::{UserReadError, read_tombstone, scan_all};
+use super::{RowReader, UserReadError, read_tombstone, scan_all};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::users::rows::counters::day_of;
 use crate::users::rows::row_cipher::decode_row;
@@ -31,6 +30,10 @@ pub struct ErasureProgress {
     pub former_homes: Vec<DomainId>,
     /// The hash of the receipt's id and the user's key. It proves whose receipt this is.
     pub holder_hash: Vec<u8>,
+    /// Whether anything was stored. Erasures from before log version 11 don't say.
+    pub found: Option<bool>,
+    /// True if an earlier erasure of the same user has found something.
+    pub found_earlier: bool,
 }
 
 /// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
@@ -38,7 +41,7 @@ pub struct ErasureProgress {
 /// # Errors
 /// [`UserReadError`].
 pub fn read_erasure(
-    reader: &StateReader,
+    reader: &RowReader,
     receipt: &[u8; 32],
 ) -> Result<Option<ErasureProgress>, UserReadError> {
     let Some(row) = reader.get(&erasure_row_key(receipt))? else { return Ok(None) };
@@ -49,7 +52,7 @@ pub fn read_erasure(
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn list_erasures(reader: &StateReader) -> Result<Vec<ErasureProgress>, UserReadError> {
+pub fn list_erasures(reader: &RowReader) -> Result<Vec<ErasureProgress>, UserReadError> {
     let rows = scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))?;
     Ok(rows.iter().filter_map(|(_, row)| row_to_progress(decode_row(row).ok()?).ok()).collect())
 }
@@ -71,6 +74,8 @@ fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
         due_at: UnixMillis(row.asked_ms).plus_ms(i64::from(days) * DAY_MS),
         slices: row.slices.into_iter().map(slice).collect::<Result<_, _>>()?,
         holder_hash: row.holder,
+        found: row.found,
+        found_earlier: row.found_earlier,
     })
 }
 
@@ -88,7 +93,7 @@ pub struct ErasureCounts {
 /// # Errors
 /// [`UserReadError`].
 pub fn count_erased_since(
-    reader: &StateReader,
+    reader: &RowReader,
     since: UnixMillis,
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
@@ -109,7 +114,7 @@ pub fn count_erased_since(
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn are_marks_expired(reader: &StateReader, erased: UnixMillis) -> Result<bool, UserReadError> {
+pub fn are_marks_expired(reader: &RowReader, erased: UnixMillis) -> Result<bool, UserReadError> {
     let [from, to] =
         [0, day_of(erased).unwrap_or_default().saturating_add(2)].map(|day| mark_key(day, &[]));
     Ok(reader.scan_range((Bound::Included(&from), Bound::Excluded(&to)), 1)?.is_empty())
@@ -119,6 +124,6 @@ pub fn are_marks_expired(reader: &StateReader, erased: UnixMillis) -> Result<boo
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn read_refused_index(reader: &StateReader, user: &UserKey) -> Result<u64, UserReadError> {
+pub fn read_refused_index(reader: &RowReader, user: &UserKey) -> Result<u64, UserReadError> {
     Ok(read_tombstone(reader, user)?.map_or(0, |row| row.refused_index))
 }

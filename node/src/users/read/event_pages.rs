@@ -5,9 +5,9 @@ use std::ops::Bound;
 
 use bailiwick_core::ids::EventId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_raft::store::machine::{KeyValue, StateReader};
+use bailiwick_raft::store::machine::KeyValue;
 
-use super::{ROWS_PER_PAGE, UserReadError, UserRows};
+use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::users::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
 use crate::users::rows::event::{event_row_key, hash_event_id};
@@ -39,7 +39,7 @@ pub struct EventReader<'a> {
 impl<'a> EventReader<'a> {
     /// Opens the user's rows. An unknown user has no events.
     pub fn open(
-        reader: &'a StateReader,
+        reader: &'a RowReader,
         cipher: &'a RowCipher,
         user: &UserKey,
     ) -> Result<Self, UserReadError> {

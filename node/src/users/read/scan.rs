@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::{Expire, ScanRow};
 use bailiwick_raft::store::StoreError;
-use bailiwick_raft::store::machine::{KeyValue, StateReader};
+use bailiwick_raft::store::machine::KeyValue;
 
-use super::{EventReader, ROWS_PER_PAGE, TrainingProfile, UserReadError, UserRows, scan_all};
+use super::{
+    EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
+};
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, is_row_expired};
@@ -15,7 +17,7 @@ use crate::users::{RetentionLimits, RowCipher, StoredRequestFacts};
 
 /// The users of a group, in the order of their keys. The keys are hashes, so the first users are a fair sample.
 pub struct UserScan<'a> {
-    reader: &'a StateReader,
+    reader: &'a RowReader,
     cipher: &'a RowCipher,
     page: VecDeque<KeyValue>,
     /// The last user that was read.
@@ -43,7 +45,7 @@ pub struct DueData {
 impl<'a> UserScan<'a> {
     /// Begins a scan after a user, or at the first one.
     #[must_use]
-    pub fn new(reader: &'a StateReader, cipher: &'a RowCipher, after: Option<UserKey>) -> Self {
+    pub fn new(reader: &'a RowReader, cipher: &'a RowCipher, after: Option<UserKey>) -> Self {
         Self { reader, cipher, page: VecDeque::new(), after, unreadable: 0 }
     }
 
@@ -111,12 +113,12 @@ impl ScannedUser<'_> {
     }
 }
 
-/// Lists the keys of the tombstones, erasures, counters and tallies that are past the times of `limits`.
+/// Lists the keys of the rows of no living user that are past the times of `limits`.
 ///
 /// # Errors
 /// [`UserReadError`].
 pub fn list_expired_rows(
-    reader: &StateReader,
+    reader: &RowReader,
     limits: &Expire,
 ) -> Result<Vec<Vec<u8>>, UserReadError> {
     let mut found = Vec::new();
@@ -126,6 +128,9 @@ pub fn list_expired_rows(
         UsersRowKind::Counter,
         UsersRowKind::Pair,
         UsersRowKind::Tally,
+        UsersRowKind::Case,
+        UsersRowKind::LogHead,
+        UsersRowKind::Census,
     ] {
         let rows = scan_all(reader, &kind.row_key(DEFAULT_TENANT, &[]))?;
         found.extend(
@@ -141,7 +146,7 @@ pub fn list_expired_rows(
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn read_last_scan(reader: &StateReader) -> Result<Option<ScanRow>, UserReadError> {
+pub fn read_last_scan(reader: &RowReader) -> Result<Option<ScanRow>, UserReadError> {
     let row = reader.get(&UsersRowKind::Scan.row_key(DEFAULT_TENANT, &[]))?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)
 }

@@ -1,8 +1,11 @@
 //! The schema of a users group: all kinds of rows.
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{CounterRow, ErasureRow, Expire, TallyRow, TombstoneRow};
+use bailiwick_proto::store::{
+    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, TallyRow, TombstoneRow,
+};
 
 use super::row_cipher::decode_row;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
@@ -66,11 +69,24 @@ pub enum UsersRowKind {
     /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The rows of
     /// experiments have the day 0.
     Tally = b'y',
+    /// user, id of a case -> `CaseRow`, in plain text: staff had a request or a complaint of the user.
+    Case = b'q',
+    /// user, id of a case -> `ComplaintRow`*
+    Complaint = b'w',
+    /// log, file -> `LogHeadRow`, in plain text. Only a domain's first group has them.
+    LogHead = b'h',
+    /// day, `CensusLabel` -> `CensusRow`, in plain text: it counts lists or answers, and names no user. Only a domain's
+    /// first group has them.
+    Census = b'z',
+    /// number -> `OrderedStatement`, in plain text. Only a domain's first group has them.
+    Statement = b'g',
+    /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
+    Learning = b'l',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 25] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -90,6 +106,12 @@ impl UsersRowKind {
         Self::Scan,
         Self::Merged,
         Self::Tally,
+        Self::Case,
+        Self::Complaint,
+        Self::LogHead,
+        Self::Census,
+        Self::Statement,
+        Self::Learning,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -106,6 +128,7 @@ impl UsersRowKind {
             | Self::Event
             | Self::Bucket
             | Self::Merged
+            | Self::Complaint
             | Self::ItemUser => true,
             Self::Counter
             | Self::Pair
@@ -114,6 +137,11 @@ impl UsersRowKind {
             | Self::Tombstone
             | Self::Erasure
             | Self::Tally
+            | Self::Case
+            | Self::LogHead
+            | Self::Census
+            | Self::Statement
+            | Self::Learning
             | Self::Scan => false,
         }
     }
@@ -198,6 +226,12 @@ roots! {
     ErasureRow: "an erasure's row",
     MergedRow: "a row of merged users",
     TallyRow: "a tally",
+    CaseRow: "a case",
+    ComplaintRow: "a complaint",
+    LogHeadRow: "the head of a log",
+    CensusRow: "a cell of the census",
+    OrderedStatement: "a statement",
+    HomeLearning: "the row of learning",
 }
 
 /// Returns whether a row that belongs to no living user is past its time.
@@ -214,6 +248,17 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
         Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
         }),
+        Some(UsersRowKind::Case) => decode_row(value).is_ok_and(|row: CaseRow| {
+            row.answered_ms.is_some_and(|answered_ms| answered_ms < limits.traces_before_ms)
+        }),
+        Some(UsersRowKind::LogHead) => decode_row(value).is_ok_and(|row: LogHeadRow| {
+            !row.lengths.is_empty() && row.expires_ms < limits.heads_before_ms
+        }),
+        // A month expires whole. Otherwise its sum would give away each day that leaves it.
+        Some(UsersRowKind::Census) => decode_row(value).is_ok_and(|row: CensusRow| {
+            let last_day = *day_to_month(row.label.unwrap_or_default().day).end();
+            i64::from(last_day) * DAY_MS < limits.traces_before_ms
+        }),
         _ => false,
     }
 }
@@ -221,6 +266,16 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
 /// Returns the key of an erasure's row, by the hash of the receipt's id.
 pub(in crate::users) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
     UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[receipt])
+}
+
+/// Returns the key of the heads of a log's file.
+pub(in crate::users) fn log_head_key(file: &str) -> Vec<u8> {
+    UsersRowKind::LogHead.row_key(DEFAULT_TENANT, &[file.as_bytes()])
+}
+
+/// Returns the key of a statement in the domain's order.
+pub(in crate::users) fn statement_key(number: u64) -> Vec<u8> {
+    UsersRowKind::Statement.row_key(DEFAULT_TENANT, &[&number.to_be_bytes()])
 }
 
 /// Returns the key of a mark. Marks are deleted with their day.
@@ -241,7 +296,7 @@ mod tests {
         for kind in UsersRowKind::ALL {
             assert_eq!(UsersRowKind::from_key(&kind.row_key(0, &[b"x"])), Some(kind));
         }
-        assert_eq!(UsersRowKind::from_key(b"z"), None);
+        assert_eq!(UsersRowKind::from_key(b"?"), None);
     }
 
     #[test]

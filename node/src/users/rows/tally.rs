@@ -1,7 +1,7 @@
-//! The rows behind the report. A list counts in the cell of its day, and in that of its experiment.
+//! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
 
-use bailiwick_core::report::{PeopleSketch, Tally};
-use bailiwick_proto::store::{ListLabel, TallyRow};
+use bailiwick_core::report::{CensusCell, ItemSketch, MeanEstimate, PeopleSketch, Tally};
+use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, TallyRow};
 use prost::Message as _;
 
 use super::schema::{FORMAT, UsersRowKind};
@@ -46,4 +46,34 @@ pub(in crate::users) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
 pub(in crate::users) fn tally_key_to_cell(key: &[u8]) -> Option<ListLabel> {
     let (day, cell) = key.get(5..)?.split_first_chunk()?;
     Some(ListLabel { day: u32::from_be_bytes(*day), ..ListLabel::decode(cell).ok()? })
+}
+
+/// Returns the key of a cell of the census. With an empty label, it is the start of a day's keys.
+pub(in crate::users) fn census_key(day: u32, label: &CensusLabel) -> Vec<u8> {
+    UsersRowKind::Census.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), &label.encode_to_vec()])
+}
+
+/// Returns the row of a cell of the census.
+pub(crate) fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
+    CensusRow {
+        format: FORMAT,
+        label: Some(label),
+        count: cell.count,
+        people: cell.people.0.into(),
+        moments: cell.values.iter().flat_map(|values| values.0).collect(),
+        items: cell.items.0.into_iter().collect(),
+    }
+}
+
+pub(in crate::users) fn row_to_census(row: CensusRow) -> (CensusLabel, CensusCell) {
+    let moments = row.moments.as_chunks().0;
+    let cell = CensusCell {
+        count: row.count,
+        people: PeopleSketch(row.people.try_into().unwrap_or_default()),
+        values: std::array::from_fn(|at| {
+            MeanEstimate(moments.get(at).copied().unwrap_or_default())
+        }),
+        items: ItemSketch(row.items.into_iter().collect()),
+    };
+    (row.label.unwrap_or_default(), cell)
 }

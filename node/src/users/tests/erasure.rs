@@ -4,7 +4,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Consent;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{TombstoneRow, UsersCommand, UsersRefusal};
+use bailiwick_proto::store::{ComplaintRow, TombstoneRow, UsersCommand, UsersRefusal};
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -140,6 +140,11 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
         let guests = vec![test_user_key("guest").as_bytes().to_vec()];
         let merged = MergedRow { guests, ..MergedRow::default() };
         let command = replica.builder.record_merge(&replica.reader(), &alice, merged, NOW.into());
+        apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
+        let complaint =
+            bailiwick_proto::v1::Complaint { text: "Why?".into(), ..Default::default() };
+        let row = ComplaintRow { complaint: Some(complaint), ..Default::default() };
+        let command = replica.builder.record_complaint(&replica.reader(), &alice, row, NOW.into());
         apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
     }
     let of_alice = |replica: &UsersReplica| -> Vec<UsersRowKind> {

@@ -145,10 +145,13 @@ impl TestCluster {
 
     pub async fn until_ready(&self) {
         for name in self.alive() {
-            until("the nodes are ready", || {
-                self.services(name).cluster.unready_reasons().is_empty()
-            })
-            .await;
+            let began = Instant::now();
+            while let reasons = self.services(name).cluster.unready_reasons()
+                && !reasons.is_empty()
+            {
+                assert!(began.elapsed() < Duration::from_secs(120), "{name}: {reasons:?}");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
         }
     }
 
@@ -245,6 +248,10 @@ impl TestCluster {
         let Running { body, tasks } = self.nodes.remove(name).unwrap();
         body.crash().await;
         tasks.shutdown(Duration::from_millis(1)).await;
+        drop(body);
+        // A kill of a process would also end the node's work on blocking threads.
+        let lock = std::fs::File::open(self.data_dir(name).join("lock")).unwrap();
+        until("the data directory is free", || lock.try_lock().is_ok()).await;
     }
 
     pub async fn stop(mut self) {
@@ -353,17 +360,30 @@ impl TestCluster {
             consent: Some("granted".into()),
             ..v1::PutConsentRequest::default()
         };
-        services.users.put_consent(request(caller.clone(), consent)).await.unwrap();
+
         let like = |item: &String| v1::Event {
             id: format!("{subject}-{item}"),
             item: item.clone(),
             kind: "like".into(),
             ..v1::Event::default()
         };
-        let events = items.iter().map(like).collect();
-        let call = request(caller, v1::RecordEventsRequest { events, receipt: None });
-        let answer = services.events.record(call).await.unwrap().into_inner();
-        assert_eq!(answer.stored, format!("linked@{domain}"));
+        let batch =
+            v1::RecordEventsRequest { events: items.iter().map(like).collect(), receipt: None };
+        let send = || async {
+            services.users.put_consent(request(caller.clone(), consent.clone())).await?;
+            services.events.record(request(caller.clone(), batch.clone())).await
+        };
+        // A busy node buffers the events. Each counts once, however often it is sent.
+        let began = Instant::now();
+        loop {
+            match send().await.map(|answer| answer.into_inner().stored) {
+                Ok(stored) if !stored.starts_with("buffer@") => {
+                    return assert_eq!(stored, format!("linked@{domain}"));
+                }
+                late => assert!(began.elapsed() < Duration::from_secs(120), "{subject}: {late:?}"),
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 
     pub async fn recommend(&self, subject: &str, at: (&str, &str)) -> v1::RecommendResponse {
@@ -371,7 +391,18 @@ impl TestCluster {
         let caller = self.caller(subject, home, "recommend");
         let message = v1::RecommendRequest { limit: Some(5), ..v1::RecommendRequest::default() };
         let services = self.services(Self::of_domain(domain));
-        services.recommendations.recommend(request(caller, message)).await.unwrap().into_inner()
+        // At home, a busy node may fail to confirm the user's consent in time.
+        let began = Instant::now();
+        loop {
+            let call = request(caller.clone(), message.clone());
+            let answer = services.recommendations.recommend(call).await.unwrap().into_inner();
+            let codes = &answer.decision.as_ref().unwrap().reason_codes;
+            if !HOMES.contains(&at) || codes.iter().all(|code| code != "HOME_UNREACHABLE") {
+                return answer;
+            }
+            assert!(began.elapsed() < Duration::from_secs(120), "{codes:?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 }
 

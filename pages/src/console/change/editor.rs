@@ -3,6 +3,7 @@
 use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, PlaceChange, StrictnessChange};
 use maud::html;
 
+use super::rule_form::render_rule_form;
 use crate::console::law::diff::{
     preview_version, render_changed_sentences, render_successor, render_term_changes,
 };
@@ -30,11 +31,11 @@ pub fn render_editor(view: &StaffView, base: Option<&PackFile>) -> String {
             "A draft changes nothing yet. You see its effect before you submit it.",
         ))
         .columns.editor {
-            .panel { (form.render_around(html! {
+            div { (render_panel("Add a rule", render_rule_form())) .panel { (form.render_around(html! {
                 label for="source" { "The pack file" }
-                textarea #source name="source" rows="22" spellcheck="false" autocapitalize="off" required { (source) }
+                textarea #source name="source" rows="14" spellcheck="false" autocapitalize="off" required { (source) }
                 (render_grounds(false))
-            })) }
+            })) } }
             div {
                 (render_panel("Checks", html! { #check aria-live="polite" {} }))
                 .panel { details {

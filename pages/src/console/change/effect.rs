@@ -3,7 +3,7 @@
 use bailiwick_proto::v1;
 use maud::html;
 
-use crate::console::parts::render_table;
+use crate::console::parts::{render_named_variant, render_table};
 
 /// A longer list of cases begins folded.
 const OPEN_CASES_MAX: usize = 5;
@@ -33,8 +33,8 @@ pub fn render_effect(effect: &v1::DraftEffect) -> String {
             (render_table("Changed decisions", &["Home", "Before", "After", "Decisions"], html! {
                 @for group in &effect.changed_decisions { tr {
                     th scope="row" { (group.place) }
-                    td { code { (group.before) } }
-                    td { code { (group.after) } @if group.before == group.after { ", on other terms" } }
+                    td { (render_named_variant(&group.before)) }
+                    td { (render_named_variant(&group.after)) @if group.before == group.after { ", on other terms" } }
                     td { (group.count) }
                 } }
             }))

@@ -6,4 +6,5 @@ pub(super) mod editor;
 pub(super) mod effect;
 pub(super) mod keys;
 pub(super) mod log;
+pub(super) mod rule_form;
 pub(super) mod suspensions;

@@ -1,11 +1,14 @@
 //! The map: one tile for each pack, roughly where its place lies. It shows no borders.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, Consent, HomeStatus, ListPurpose, PackFile,
     PersonalizationToggle, RequestFacts, Service, decide_with, describe_variant,
 };
 use maud::{Markup, html};
 
+use crate::console::parts::NO_LEGAL_ADVICE;
 use crate::console::text::{name_place, variant_to_shade};
 use crate::console::{LawView, PageQuery};
 
@@ -13,7 +16,6 @@ use crate::console::{LawView, PageQuery};
 const WORLD: &str = include_str!("world.txt");
 const COLUMNS: usize = 24;
 const CELL: usize = 42;
-const SHADES: [&str; 4] = ["By profile", "By own choices", "Without a profile", "Nothing is sent"];
 
 /// A typical request of a resident. The map shows the answer of each place.
 pub(super) struct MapLens {
@@ -77,6 +79,10 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
         .map(|file| file.pack().as_str())
         .filter(|code| world.clone().all(|cell| cell != *code));
     let cells: Vec<_> = world.clone().chain(further).collect();
+    let mut shades = BTreeMap::<_, Vec<_>>::new();
+    for variant in BTreeSet::from_iter(places.iter().map(|file| lens.decide_variant(law, file))) {
+        shades.entry(variant_to_shade(variant)).or_default().push(describe_variant(variant).name);
+    }
     html! { section.panel {
         .list-head {
             h2 { "What a list may use" }
@@ -96,8 +102,9 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
             }
         } }
         ul.legend {
-            @for (shade, words) in SHADES.iter().enumerate() { li.variant data-shade=(shade) { (words) } }
+            @for (shade, names) in &shades { li.variant data-shade=(shade) { (names.join(", ")) } }
             li.muted { "For residents of a verified age. At 16, with their own consent." }
+            li.muted { (NO_LEGAL_ADVICE) }
         }
     } }
 }

@@ -1,14 +1,15 @@
 //! One version of a pack: its sentences, its history, and its differences from another version.
 
-use bailiwick_core::policy::PackFile;
+use bailiwick_core::places::name_domain;
+use bailiwick_core::policy::{LimitKind, PackFile};
 use bailiwick_proto::v1;
 use maud::{Markup, html};
 
 use super::diff::render_differences;
 use super::places::{PACK_PATH, render_alerts};
 use crate::console::parts::{
-    SigningForm, render_grounds, render_intro, render_panel, render_sentence, render_source,
-    render_state,
+    NO_LEGAL_ADVICE, SigningForm, render_grounds, render_intro, render_panel, render_sentence,
+    render_source, render_state,
 };
 use crate::console::text::shorten_id;
 use crate::console::{LawView, StaffView};
@@ -52,7 +53,7 @@ pub(super) fn render_head(file: &PackFile, pack_path: &str) -> Markup {
         @if let Some(parent) = file.parent() {
             " The rules of " a href={ (pack_path) (parent) } { (parent) } " hold here too."
         }
-        @if let Some(domain) = file.domain() { " Residents' data live in domain " (domain) ", unless another hosts the place." }
+        @if let Some(domain) = file.domain() { " Residents' data live in " (name_domain(domain.as_str())) ", unless another domain hosts the place." }
         @if let Some(day) = file.review_by() { " Review it by " (day) "." }
     }
 }
@@ -61,7 +62,9 @@ pub(super) fn render_with_ancestors(law: &LawView, file: &PackFile) -> Markup {
     let day = law.today.max(file.effective_from());
     let parent = file.parent().map(|parent| law.packs.resolve_place(parent, day).resolution);
     html! {
+        p.muted { (NO_LEGAL_ADVICE) }
         (render_panel("This pack says", html! { (render_sentences(file)) (render_source(file)) }))
+        (render_retention(law, file, day))
         @for ancestor in parent.iter().flat_map(|parent| parent.files()) {
             (render_panel(
                 &format!("Inherited from {} version {}", ancestor.pack(), ancestor.version()),
@@ -69,6 +72,24 @@ pub(super) fn render_with_ancestors(law: &LawView, file: &PackFile) -> Markup {
             ))
         }
     }
+}
+
+/// Renders the times that hold in a place on a day, also those that no pack names.
+fn render_retention(law: &LawView, file: &PackFile, day: jiff::civil::Date) -> Markup {
+    let policy = law.packs.resolve_law(file.pack(), file.pack(), day).policy;
+    let times = [
+        ("Events are kept at most", LimitKind::EventsDays),
+        ("An unused profile is kept at most", LimitKind::ProfileDays),
+        ("Decisions are kept", LimitKind::LogDays),
+        ("A request for access is answered within", LimitKind::AccessDays),
+        ("An erasure is done within", LimitKind::ErasureDays),
+    ];
+    render_panel(
+        "How long data are kept",
+        html! { ul.rows { @for (words, kind) in times {
+            li { (words) b { (policy.limits.get(kind)) " days" } }
+        } } },
+    )
 }
 
 fn render_sentences(file: &PackFile) -> Markup {

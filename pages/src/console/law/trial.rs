@@ -9,7 +9,7 @@ use maud::{Markup, html};
 
 use super::places::{PACK_PATH, render_alerts};
 use crate::console::parts::{render_intro, render_panel, render_place_options, render_sentence};
-use crate::console::text::{name_signal, spell_out_signals};
+use crate::console::text::{name_signal, spell_out_codes};
 use crate::console::{LawView, PageQuery, StaffView};
 
 /// A step with more rules than this begins folded.
@@ -137,7 +137,7 @@ fn render_answer(law: &LawView, input: &DecisionInput) -> Markup {
 fn render_decision_step(step: &DecisionStep) -> Markup {
     html! { li.done {
         h3 { (step.title) }
-        @for finding in &step.findings { p { (spell_out_signals(&finding.replace('`', ""))) } }
+        @for finding in &step.findings { p { (spell_out_codes(finding)) } }
         @if !step.rules.is_empty() { details open[step.rules.len() <= OPEN_RULES_MAX] {
             summary { "Rules behind it: " (step.rules.len()) }
             ul.sentences { @for rule in &step.rules { li {

@@ -1,14 +1,14 @@
 //! The report: what users saw, opened and bought, and the experiments.
 
 mod experiments;
-mod plots;
+pub(super) mod plots;
 
 use bailiwick_proto::v1::{Report, ReportLine};
 use maud::{Markup, html};
 
 use self::experiments::render_experiment;
 use self::plots::{render_bar, render_days};
-use super::parts::{render_intro, render_panel, render_table, render_variant};
+use super::parts::{render_intro, render_named_variant, render_panel, render_table};
 use super::text::reveal_controls;
 use super::{PageQuery, StaffView};
 
@@ -32,9 +32,7 @@ fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Mark
 }
 
 fn render_figures(report: &Report, query: &PageQuery) -> Markup {
-    let name_variant = |line: &ReportLine| {
-        line.variant().parse().map_or_else(|_| html! { (line.variant()) }, render_variant)
-    };
+    let name_variant = |line: &ReportLine| render_named_variant(line.variant());
     html! {
         .thirds {
             (render_days("Impressions", report, |line| line.impressions))

@@ -9,29 +9,39 @@ use crate::console::parts::render_panel;
 /// An interval is drawn up to this lift, in both directions.
 const DRAWN_LIFT_MAX: f64 = 0.5;
 
-/// Renders one column a day. A day without figures stays empty.
 pub(super) fn render_days(title: &str, report: &Report, count: fn(&ReportLine) -> u64) -> Markup {
-    let first: Date = report.from.parse().unwrap_or_default();
+    let days = Vec::from_iter(report.days.iter().map(|line| (line.day(), count(line))));
+    render_columns(title, [&report.from, &report.until], &days)
+}
+
+/// Renders one column a day. A day without figures stays empty.
+pub(in crate::console) fn render_columns(
+    title: &str,
+    [from, until]: [&str; 2],
+    days: &[(&str, u64)],
+) -> Markup {
+    let (first, counts) =
+        (from.parse::<Date>().unwrap_or_default(), days.iter().map(|(_, count)| *count));
     let number = |day: &str| day.parse().map_or(0, |day: Date| (day - first).get_days());
-    let peak = report.days.iter().map(count).max().unwrap_or_default();
+    let peak = counts.clone().max().unwrap_or_default();
     render_panel(
         title,
         html! {
-            p.total { (report.days.iter().map(count).sum::<u64>()) " " small { "at most " (peak) " a day" } }
-            svg.days viewBox={ "0 0 " (number(&report.until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
-                @for line in &report.days {
-                    @let height = 100.0 * count(line) as f64 / peak.max(1) as f64;
-                    rect x=(number(line.day())) y=(100.0 - height) width="0.8" height=(height) {
-                        title { (line.day()) ": " (count(line)) }
+            p.total { (counts.sum::<u64>()) " " small { "at most " (peak) " a day" } }
+            svg.days viewBox={ "0 0 " (number(until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
+                @for (day, count) in days {
+                    @let height = 100.0 * *count as f64 / peak.max(1) as f64;
+                    rect x=(number(day)) y=(100.0 - height) width="0.8" height=(height) {
+                        title { (day) ": " (count) }
                     }
                 }
             }
-            p.axis { small { (report.from) } small { (report.until) } }
+            p.axis { small { (from) } small { (until) } }
         },
     )
 }
 
-pub(super) fn render_bar(value: f64, value_max: f64) -> Markup {
+pub(in crate::console) fn render_bar(value: f64, value_max: f64) -> Markup {
     let width = if value_max > 0.0 { 100.0 * value / value_max } else { 0.0 };
     html! { svg.bar viewBox="0 0 100 10" aria-hidden="true" { rect width=(width) height="10" {} } }
 }

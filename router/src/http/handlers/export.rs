@@ -7,6 +7,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::CheckedRequest;
 use bailiwick_proto::v1;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -23,7 +24,9 @@ const EVENTS_PER_CHUNK: usize = 1000;
 const EVENTS_START: &[u8] = br#""events":["#;
 
 /// The events that the client has yet to get.
-struct UnsentEvents {
+struct UnsentEvents<F> {
+    /// Builds the request for a later page.
+    to_request: F,
     state: Arc<RouterState>,
     admitted: AdmittedRequest,
     page: std::vec::IntoIter<v1::Event>,
@@ -31,11 +34,11 @@ struct UnsentEvents {
     separator: &'static str,
 }
 
-impl UnsentEvents {
+impl<R: CheckedRequest, F: Fn(String) -> R> UnsentEvents<F> {
     async fn write_chunk(mut self) -> Result<Option<(Bytes, Self)>, Failure> {
         while self.page.as_slice().is_empty() {
             let Some(page) = self.next_page.take() else { return Ok(None) };
-            let request = v1::ExportRequest { page: Some(page), decisions_before: None };
+            let request = (self.to_request)(page);
             let answer: v1::ExportResponse = self.state.forward(&self.admitted, &request).await?;
             (self.page, self.next_page) = (answer.events.into_iter(), answer.next_page);
         }
@@ -56,11 +59,32 @@ impl RouterState {
     ) -> HttpResult {
         let decisions_before = input.query.get_text("decisions_before");
         let request = v1::ExportRequest { page: Some(String::new()), decisions_before };
-        let mut first = self.export(admitted, &request).await?;
+        let first = self.export(admitted, &request).await?;
+        let to_request = |page| v1::ExportRequest { page: Some(page), decisions_before: None };
+        self.join_pages(admitted, first, to_request).await
+    }
+
+    pub(super) async fn stream_user_export(
+        self: &Arc<Self>,
+        admitted: &AdmittedRequest,
+        request: v1::DeskRequest,
+    ) -> HttpResult {
+        let to_request = move |page| v1::DeskRequest { page: Some(page), ..request.clone() };
+        let first = self.forward(admitted, &to_request(String::new())).await?;
+        self.join_pages(admitted, first, to_request).await
+    }
+
+    async fn join_pages<R: CheckedRequest + 'static>(
+        self: &Arc<Self>,
+        admitted: &AdmittedRequest,
+        mut first: v1::ExportResponse,
+        to_request: impl Fn(String) -> R + Send + Sync + 'static,
+    ) -> HttpResult {
         if first.next_page.is_none() && first.events.len() <= EVENTS_PER_CHUNK {
             return to_json_response(&first);
         }
         let events = UnsentEvents {
+            to_request,
             state: Arc::clone(self),
             admitted: admitted.clone(),
             page: std::mem::take(&mut first.events).into_iter(),

@@ -99,16 +99,11 @@ fn read_by(
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
     let day = NOW.utc_date().unwrap().checked_add(jiff::Span::new().years(2)).unwrap();
     let law = |home: &Jurisdiction| -> ApplicableLaw { packs.resolve_law(home, home, day) };
-    let groups = [UserShardReader {
-        popularity: Default::default(),
-        reader: replica.reader(),
-        cipher: replica.cipher.clone(),
-    }];
     let permits = |person: &crate::users::TrainingProfile| {
         may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
     };
-    let people = read_histories(
-        &groups,
+    let people = DomainHistories::read_group(
+        (&replica.reader(), &replica.cipher, 1),
         &local_domain,
         &numbering,
         &permits,
@@ -116,7 +111,7 @@ fn read_by(
         departed,
     )
     .unwrap();
-    let people = people.into_local(&local_domain).unwrap().into_iter();
+    let people = people.into_users(departed).into_iter();
     crate::learning::participant::training_data::build_matrix(
         &numbering,
         people.map(|user| (user.tag, user.items)),

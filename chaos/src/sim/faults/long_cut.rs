@@ -1,0 +1,105 @@
+//! A cut that outlasts all leases. Each side must serve its own users as before, and no others.
+
+use std::time::Duration;
+
+use bailiwick_proto::v1;
+use http::Method;
+use rand::Rng as _;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{FaultInjector, SimCluster, SimError, cut_off_domain};
+use crate::sim::checks::STANDS_ALONE;
+use crate::sim::client::SimClient;
+use crate::sim::cluster::ROUTERS;
+
+/// The two parts of the cut, in seconds. The second is enough for a node to start alone.
+const FIRST_PART_S: std::ops::Range<u64> = 35..45;
+const SECOND_PART: Duration = Duration::from_secs(30);
+
+impl FaultInjector {
+    pub(super) async fn cut_for_long(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
+        let victim = self.pick_node(cluster);
+        let alone = cluster.find_node(victim.as_str())?.domain().to_owned();
+        cluster.trace.add_line(format_args!("  around {alone}"));
+        cut_off_domain(&cluster.links, &cluster.list_processes(), &alone);
+        sleep(Duration::from_secs(self.dice.random_range(FIRST_PART_S))).await;
+        let restarts = self.dice.random_ratio(1, 2);
+        let names = Vec::from_iter(
+            cluster.nodes_in(&alone).filter(|_| restarts).map(|node| node.name().clone()),
+        );
+        for name in &names {
+            let rows = self.pick_data_loss();
+            self.cut_power(cluster, name, rows).await?;
+        }
+        for name in &names {
+            self.start_node(cluster, name).await?;
+        }
+        sleep(SECOND_PART).await;
+        for words in check_sides(cluster, &alone).await? {
+            self.observer.record_violation(STANDS_ALONE, words);
+        }
+        cluster.links.heal();
+        Ok(())
+    }
+}
+
+async fn check_sides(cluster: &SimCluster, alone: &str) -> Result<Vec<String>, SimError> {
+    let cores = cluster.nodes.values().filter_map(|node| node.core());
+    let mut found =
+        Vec::from_iter(cores.flat_map(|core| core.services().cluster.unready_reasons()));
+    for (edge, router) in &cluster.routers {
+        for (_, domain, home) in ROUTERS {
+            let scopes = "recommend events person items:write";
+            let user = SimClient::new(router, &cluster.mint_token("robinson", home, scopes)?);
+            let faults = match domain == edge {
+                true => check_resident(&user, domain == alone).await,
+                false if domain == alone || edge == alone => {
+                    check_variant(&user, "editorial").await.into_iter().collect()
+                }
+                false => Vec::new(),
+            };
+            found.extend(faults.into_iter().map(|fault| format!("{home} at {edge}: {fault}")));
+        }
+    }
+    Ok(found)
+}
+
+async fn check_resident(user: &SimClient, is_alone: bool) -> Vec<String> {
+    let mut found = Vec::new();
+    let events = json!({"events": [{"id": "friday", "kind": "like", "item": "shelf-1"}]});
+    for (method, path, body, expected) in [
+        (Method::PUT, "/v1/me/consent", json!({"consent": "granted"}), "granted"),
+        (Method::POST, "/v1/events", events, "linked@"),
+        (Method::GET, "/v1/me/export", Value::Null, "friday"),
+        (Method::POST, "/v1/recommendations", json!({}), r#""variant":"profile_"#),
+        (Method::DELETE, "/v1/me", Value::Null, "signature"),
+    ] {
+        let answer = user.send(method, path, &body).await;
+        let text = String::from_utf8_lossy(&answer.body);
+        found.extend(
+            (!answer.status.is_success() || !text.contains(expected))
+                .then(|| format!("{path}: {text:.300}")),
+        );
+        // A replica may answer by rows that are a second old.
+        sleep(Duration::from_secs(1)).await;
+    }
+    if is_alone {
+        let item = json!({"item": "raft", "title": "A raft"}).to_string();
+        let answer = user
+            .send_text(Method::PUT, "/v1/items", "application/x-ndjson", item)
+            .await
+            .summarize();
+        found.extend((!answer.starts_with("503 the catalog has no majority")).then_some(answer));
+    }
+    found
+}
+
+async fn check_variant(user: &SimClient, expected: &str) -> Option<String> {
+    let answer = user.send(Method::POST, "/v1/recommendations", &json!({})).await;
+    let variant = answer
+        .parse_body::<v1::RecommendResponse>()
+        .and_then(|list| list.decision)
+        .map(|it| it.variant);
+    (variant.as_deref() != Some(expected)).then(|| format!("{variant:?}, {}", answer.summarize()))
+}

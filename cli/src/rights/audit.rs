@@ -1,0 +1,163 @@
+//! `bailiwick audit`: its flags, the checks of the decision log, and the report.
+
+use std::io::{IsTerminal as _, Write, stdout};
+
+use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_pages::console::render_audit_file;
+use bailiwick_proto::v1;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::json;
+
+use super::{RightsError, StaffArgs, residency, write_json};
+
+/// The subcommands of `bailiwick audit`. Each needs the scope `audit:read`, and a token for each domain that it covers.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum AuditCommand {
+    /// Find any record of the decision log that was changed, dropped or moved.
+    Verify(PeriodArgs),
+    /// Verify the log, and make each decision again under the law of its time.
+    Replay(PeriodArgs),
+    /// Print the report for a regulator, as HTML. The default period is the last 30 days.
+    Report {
+        /// Only the residents of this place.
+        #[arg(long)]
+        place: Option<String>,
+        #[command(flatten)]
+        period: PeriodArgs,
+    },
+    /// Let made-up persons use every edge, and search the other domains for their traces.
+    Residency(ResidencyArgs),
+}
+
+/// The days that a command covers.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PeriodArgs {
+    /// First day, in UTC.
+    #[arg(long, value_name = "DAY")]
+    from: Option<String>,
+    /// Last day, in UTC.
+    #[arg(long, value_name = "DAY")]
+    to: Option<String>,
+    #[command(flatten)]
+    staff: StaffArgs,
+}
+
+/// The flags of `audit residency`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ResidencyArgs {
+    /// Plant a leak of each kind on each node, and fail unless each is found.
+    #[arg(long)]
+    self_test: bool,
+    #[command(flatten)]
+    staff: StaffArgs,
+}
+
+impl PeriodArgs {
+    fn to_path(&self, check: &str, (name, value): (&str, &Option<String>)) -> String {
+        let pairs = [("from", &self.from), ("to", &self.to), (name, value)].into_iter();
+        let encode = |(name, value): (&str, &Option<String>)| {
+            Some(format!("{name}={}", utf8_percent_encode(value.as_ref()?, NON_ALPHANUMERIC)))
+        };
+        format!("/v1/audit/{check}?{}", Vec::from_iter(pairs.filter_map(encode)).join("&"))
+    }
+
+    /// Joins the pages of one domain.
+    async fn audit_domain(
+        &self,
+        client: &ApiClient,
+        check: &str,
+    ) -> Result<v1::LogAudit, ClientError> {
+        let mut whole: v1::LogAudit =
+            client.get(&self.to_path(check, ("after_file", &None))).await?;
+        while whole.next.is_some() {
+            let page: v1::LogAudit =
+                client.get(&self.to_path(check, ("after_file", &whole.next))).await?;
+            (whole.ok, whole.next) = (whole.ok && page.ok, page.next);
+            whole.files += page.files;
+            whole.records += page.records;
+            whole.unsealed_bytes += page.unsealed_bytes;
+            whole.replayed += page.replayed;
+            whole.skipped += page.skipped;
+            whole.findings.extend(page.findings);
+            whole.missing_nodes.extend(page.missing_nodes);
+            whole.heads.extend(page.heads);
+        }
+        whole.missing_nodes.sort();
+        whole.missing_nodes.dedup();
+        Ok(whole)
+    }
+
+    async fn check_logs(&self, check: &str, out: &mut impl Write) -> Result<(), RightsError> {
+        let mut domains = Vec::new();
+        for client in self.staff.connect_auditors().await? {
+            domains.push(self.audit_domain(&client, check).await?);
+        }
+        let ok = domains.iter().all(|audit| audit.ok);
+        match self.staff.json {
+            true => write_json(out, json!({"ok": ok, "domains": domains}))?,
+            false => domains.iter().try_for_each(|audit| write_log_audit(out, audit, check))?,
+        }
+        ok.then_some(()).ok_or_else(|| RightsError::Failed("the decision log is not proven".into()))
+    }
+
+    async fn write_report(
+        &self,
+        place: &Option<String>,
+        out: &mut impl Write,
+    ) -> Result<(), RightsError> {
+        if !self.staff.json && stdout().is_terminal() {
+            return Err(
+                ClientError::Usage("the report is HTML: add `> report.html`, or --json").into()
+            );
+        }
+        let mut domains = Vec::<v1::AuditReport>::new();
+        for client in self.staff.connect_auditors().await? {
+            domains.push(client.get(&self.to_path("report", ("place", place))).await?);
+        }
+        if place.is_some() && domains.iter().any(|report| !report.residents.is_empty()) {
+            // Another domain has counted the lists that it served to these residents.
+            domains.retain(|report| !report.residents.is_empty() || !report.variants.is_empty());
+        }
+        match self.staff.json {
+            true => Ok(write_json(out, json!({"domains": domains}))?),
+            false => Ok(writeln!(out, "{}", render_audit_file(&domains))?),
+        }
+    }
+}
+
+fn write_log_audit(out: &mut impl Write, audit: &v1::LogAudit, check: &str) -> std::io::Result<()> {
+    let v1::LogAudit {
+        domain, files, records, replayed, skipped, unsealed_bytes, checked_by, ..
+    } = audit;
+    let verdict = if audit.ok { "intact" } else { "NOT PROVEN" };
+    writeln!(
+        out,
+        "{domain}: {verdict}. {checked_by} has checked {records} records in {files} files."
+    )?;
+    if check == "replay" {
+        writeln!(
+            out,
+            "  {replayed} decisions were made again. {skipped} of earlier releases were not."
+        )?;
+    }
+    if *unsealed_bytes > 0 {
+        writeln!(out, "  No head covers the last {unsealed_bytes} bytes yet.")?;
+    }
+    audit.missing_nodes.iter().try_for_each(|node| {
+        writeln!(out, "  {node} does not answer, so its log is not checked.")
+    })?;
+    audit.findings.iter().try_for_each(|it| writeln!(out, "  {}: {}", it.file, it.problem))
+}
+
+impl AuditCommand {
+    pub(crate) async fn run(self, out: &mut impl Write) -> Result<(), RightsError> {
+        match self {
+            Self::Verify(period) => period.check_logs("verify", out).await,
+            Self::Replay(period) => period.check_logs("replay", out).await,
+            Self::Report { place, period } => period.write_report(&place, out).await,
+            Self::Residency(ResidencyArgs { self_test, staff }) => {
+                residency::run_audit(&staff, self_test, out).await
+            }
+        }
+    }
+}

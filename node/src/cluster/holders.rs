@@ -1,0 +1,64 @@
+//! The nodes that should hold each users group of this domain. Every node computes them by itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_core::placement::{DOMAIN_VOTERS_MAX, NodeLocation, spread_groups};
+use bailiwick_net::Mesh;
+use tokio::time::Instant;
+
+use crate::control::ControlView;
+
+/// Applies placement to the nodes that work.
+pub(crate) struct HolderPlanner {
+    pub(crate) mesh: Arc<Mesh>,
+    pub(crate) own: NodeId,
+    pub(crate) users_groups: u16,
+    /// A node that is silent for this long gives its votes and groups to others.
+    pub(crate) absence_max: Duration,
+    pub(crate) started_at: Instant,
+}
+
+/// The wanted holders of all groups.
+pub(crate) struct HolderPlan {
+    /// By the group's number. The first holder should lead.
+    pub(crate) holders: Vec<Vec<NodeLocation>>,
+    /// The number of groups that a node leads before it hands any on.
+    pub(crate) leads_max: usize,
+}
+
+impl HolderPlanner {
+    /// Returns whether a node is drained, removed, or has been silent for long.
+    pub(crate) fn is_resting(&self, view: &ControlView, node: &NodeId) -> bool {
+        let silence = || self.mesh.last_heard(node).unwrap_or(self.started_at).elapsed();
+        view.should_rest(node)
+            || *node != self.own && !self.mesh.is_connected(node) && silence() > self.absence_max
+    }
+
+    /// Leaves out the nodes that rest, unless the others are too few for all copies.
+    pub(crate) fn plan_holders(&self, view: &ControlView) -> HolderPlan {
+        let mut sites = view.sites();
+        sites.retain(|site| site.domain == self.own.domain);
+        let is_working = |site: &NodeLocation| !self.is_resting(view, &site.node_id());
+        if sites.iter().filter(|site| is_working(site)).count() >= DOMAIN_VOTERS_MAX {
+            sites.retain(is_working);
+        }
+        let holders = spread_groups(self.users_groups, &sites).into_iter();
+        HolderPlan {
+            holders: holders.map(|nodes| nodes.into_iter().cloned().collect()).collect(),
+            leads_max: usize::from(self.users_groups).div_ceil(sites.len().max(1)).max(2),
+        }
+    }
+}
+
+impl HolderPlan {
+    pub(crate) fn holders_of(&self, group: &GroupId) -> &[NodeLocation] {
+        let GroupId::Users { number, .. } = group else { return &[] };
+        self.holders.get(usize::from(*number)).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn is_holder(&self, group: &GroupId, node: &NodeId) -> bool {
+        self.holders_of(group).iter().any(|site| site.node_id() == *node)
+    }
+}

@@ -1,0 +1,74 @@
+//! The places of data: by the law of each place, and by the members that the running groups have.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_core::policy::LimitKind;
+use bailiwick_proto::v1;
+
+use super::AuditService;
+
+const USERS: &str = "Choices, events, profiles and complaints";
+const DECISIONS: &str = "Decisions";
+const BACKUPS: &str = "Encrypted backups";
+
+impl AuditService {
+    pub(super) fn list_residents(&self) -> Vec<v1::PlaceOfData> {
+        let (context, view) = (&self.context, self.parts.control.view());
+        let homes = BTreeSet::from_iter(context.policy.list_homes(context.domain(), context.now()));
+        let describe = |home| {
+            let law = context.resolve_law(home, home);
+            let others = view.domains.keys().filter(|domain| *domain != context.domain());
+            let title = law.home.resolution.files().first().map(|file| file.title().to_owned());
+            v1::PlaceOfData {
+                place: home.to_string(),
+                title: title.unwrap_or_default(),
+                may_go_to: others
+                    .filter(|it| law.home.reach.contains(it))
+                    .map(ToString::to_string)
+                    .collect(),
+                events_days: law.policy.limits.get(LimitKind::EventsDays),
+                profile_days: law.policy.limits.get(LimitKind::ProfileDays),
+                log_days: law.policy.limits.get(LimitKind::LogDays),
+            }
+        };
+        homes.iter().map(describe).collect()
+    }
+
+    pub(super) fn list_holdings(&self) -> Vec<v1::DataHolding> {
+        let members = self.parts.groups.iter().flat_map(|group| {
+            let kind = match group.id() {
+                GroupId::Control => "The law, and the list of machines",
+                GroupId::Catalog(_) => "The catalog",
+                _ => USERS,
+            };
+            group.list_members().into_iter().map(move |(node, _)| (kind, node))
+        });
+        let mut holders = BTreeMap::<_, BTreeSet<NodeId>>::new();
+        // Any node of the domain may buffer its users' events.
+        let own = self
+            .list_nodes()
+            .into_iter()
+            .flat_map(|node| [(USERS, node.clone()), (DECISIONS, node)]);
+        for (kind, node) in members.chain(own) {
+            holders.entry((kind, node.domain.clone())).or_default().insert(node);
+        }
+        if self.parts.machine.config.storage.backup.is_some() {
+            holders.insert((BACKUPS, self.context.domain().clone()), BTreeSet::new());
+        }
+        let view = self.parts.control.view();
+        let mut holdings = Vec::from_iter(holders.into_iter().map(|((kind, domain), nodes)| {
+            let regions =
+                nodes.iter().filter_map(|node| Some(view.nodes.get(node)?.site.region.to_string()));
+            v1::DataHolding {
+                kind: kind.to_owned(),
+                is_personal: [USERS, DECISIONS, BACKUPS].contains(&kind),
+                domain: domain.to_string(),
+                regions: BTreeSet::from_iter(regions).into_iter().collect(),
+                nodes: nodes.iter().map(|node| node.name.to_string()).collect(),
+            }
+        }));
+        holdings.sort_by_key(|holding| !holding.is_personal);
+        holdings
+    }
+}

@@ -1,0 +1,207 @@
+//! Checks the decision logs of all nodes. This node fetches each file, so no other node vouches for its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::LogHeadRow;
+use bailiwick_proto::{v1, validate};
+use data_encoding::HEXLOWER;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::AuditService;
+use super::replay::DecisionReplayer;
+use crate::decision_log::folder::LogFileName;
+use crate::decision_log::{check_file, count_sealed};
+use crate::service::export::{PART_BYTES, describe_head};
+use crate::users::read::read_log_heads;
+
+/// An answer begins no further file after this time.
+const PAGE_TIME: Duration = Duration::from_secs(10);
+const PAGE_FILES_MAX: usize = 2000;
+
+/// A file that a node or a head names. Files sort in the order of their chains.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AuditedFile {
+    log: String,
+    name: LogFileName,
+    path: String,
+}
+
+impl AuditedFile {
+    fn parse(path: &str) -> Option<Self> {
+        let (log, name) = (path.split_once('/')?.0.to_owned(), LogFileName::parse_records(path)?);
+        Some(Self { log, name, path: path.to_owned() })
+    }
+
+    fn has_series_of(&self, other: &Self) -> bool {
+        (&self.log, self.name.log_days) == (&other.log, other.name.log_days)
+    }
+}
+
+/// One answer under way.
+struct LogPage {
+    audit: v1::LogAudit,
+    heads: BTreeMap<String, LogHeadRow>,
+    /// The nodes that answer, each with the lengths of its files.
+    holders: Vec<(NodeId, BTreeMap<String, u64>)>,
+    replayer: Option<DecisionReplayer>,
+}
+
+impl LogPage {
+    fn add_finding(&mut self, file: &str, problem: impl Into<String>) {
+        self.audit.findings.push(v1::LogFinding { file: file.to_owned(), problem: problem.into() });
+    }
+}
+
+impl AuditService {
+    /// Checks the next files of a period. With a replayer, it also makes their decisions again.
+    pub(super) async fn audit_logs(
+        &self,
+        request: &v1::LogAuditRequest,
+        replayer: Option<DecisionReplayer>,
+    ) -> Result<v1::LogAudit, Failure> {
+        let days = validate::parse_period(request.from(), request.to())?;
+        let after = AuditedFile::parse(request.after_file());
+        if after.is_none() && !request.after_file().is_empty() {
+            return Err(Failure::invalid_field(
+                "after_file",
+                "after_file must be the `next` of an answer",
+            ));
+        }
+        let (mut page, expiry) =
+            (self.open_page(replayer).await?, self.users.decisions.find_expiry());
+        let listed = page.holders.iter().flat_map(|(_, lengths)| lengths.keys());
+        let files = listed.chain(page.heads.keys()).filter_map(|path| AuditedFile::parse(path));
+        let files = BTreeSet::from_iter(files.filter(|file| {
+            u32::try_from(file.name.began.0 / DAY_MS).is_ok_and(|day| days.contains(&day))
+                && !expiry.has_expired(&file.path)
+                && Some(file) >= after.as_ref()
+        }));
+        let (began, mut last) = (Instant::now(), None::<(&AuditedFile, Option<Vec<u8>>)>);
+        for (number, file) in files.iter().enumerate() {
+            if number > 1 && (began.elapsed() > PAGE_TIME || number > PAGE_FILES_MAX) {
+                page.audit.next = last.map(|(file, _)| file.path.clone());
+                break;
+            }
+            // The last file of the page before is read again, for its last hash alone.
+            let earlier = (Some(file) == after.as_ref()).then(|| page.audit.clone());
+            let hashes = self.audit_file(&mut page, file).await?;
+            page.audit = earlier.unwrap_or(page.audit);
+            if let (Some((before, Some(end))), Some([start, _])) = (&last, &hashes)
+                && before.has_series_of(file)
+                && end != start
+            {
+                page.add_finding(
+                    &file.path,
+                    "it does not follow from the file before: records are missing between them",
+                );
+            }
+            last = Some((file, hashes.map(|[_, end]| end)));
+        }
+        let ok = page.audit.findings.is_empty() && page.audit.missing_nodes.is_empty();
+        Ok(v1::LogAudit { ok, ..page.audit })
+    }
+
+    /// Each node seals its files when it lists them. The heads are read after that, and the files after the heads.
+    async fn open_page(&self, replayer: Option<DecisionReplayer>) -> Result<LogPage, Failure> {
+        self.context.require_policy_lease()?;
+        let (nodes, shard) = (self.list_nodes(), self.parts.users.shards.first());
+        let lists = nodes.iter().map(|node| self.users.decisions.fetch_part(node, "", 0));
+        let lists = join_all(Vec::from_iter(lists)).await;
+        shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let heads =
+            shard.group.scan(|rows| self.scans.try_scan(move || read_log_heads(&rows, ""))).await?;
+        let (domain, checked_by) =
+            (self.context.domain().to_string(), self.context.identity.name.to_string());
+        let audit = v1::LogAudit { domain, checked_by, ..Default::default() };
+        let mut page = LogPage { audit, heads, holders: Vec::new(), replayer };
+        for (node, list) in nodes.into_iter().zip(lists) {
+            match list {
+                Ok(files) => page.holders.push((node, files.lengths)),
+                Err(_) => page.audit.missing_nodes.push(node.name.to_string()),
+            }
+        }
+        let expired_ms = page.heads.get("").map_or(0, |row| row.expires_ms);
+        if expired_ms > self.context.now().0 + DAY_MS {
+            page.add_finding(
+                "",
+                "heads were deleted before their time: a node has had a wrong clock, or lies",
+            );
+        }
+        Ok(page)
+    }
+
+    /// Fetches the longest copy of a file.
+    async fn fetch_file(&self, page: &LogPage, path: &str) -> Option<Vec<u8>> {
+        let mut holders = Vec::from_iter(&page.holders);
+        holders.sort_by_key(|(_, lengths)| std::cmp::Reverse(lengths.get(path).copied()));
+        for (node, _) in holders {
+            let mut bytes = Vec::new();
+            while let Ok(part) =
+                self.users.decisions.fetch_part(node, path, bytes.len() as u64).await
+            {
+                bytes.extend(&part.content);
+                if part.content.len() < PART_BYTES {
+                    return Some(bytes);
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the first and the last hash of an intact file.
+    async fn audit_file(
+        &self,
+        page: &mut LogPage,
+        AuditedFile { log, path, .. }: &AuditedFile,
+    ) -> Result<Option<[Vec<u8>; 2]>, Failure> {
+        let heads = page.heads.remove(path).unwrap_or_default();
+        let Some(bytes) = self.fetch_file(page, path).await else {
+            let writer = log.rsplit_once('.').map_or("", |(node, _)| node);
+            if !page.audit.missing_nodes.iter().any(|node| node == writer) {
+                page.add_finding(path, "no node hands out this file");
+            }
+            return Ok(None);
+        };
+        page.audit.files += 1;
+        self.check_signature(page, path, &heads);
+        let mut replayer = page.replayer.take();
+        let check = move || {
+            let replay = |record: crate::decision_log::LoggedRecord<'_>| {
+                replayer.iter_mut().for_each(|replayer| replayer.replay(record));
+            };
+            (check_file(&bytes, &heads, replay), replayer)
+        };
+        let checked;
+        (checked, page.replayer) = self.scans.run_scan(check).await?;
+        page.replayer.iter_mut().for_each(|replayer| replayer.finish_file(path, &mut page.audit));
+        let Ok(intact) = checked.map_err(|problem| page.add_finding(path, problem)) else {
+            return Ok(None);
+        };
+        page.audit.records += intact.records;
+        page.audit.unsealed_bytes += intact.unsealed_bytes;
+        Ok(Some(intact.hashes).filter(|[start, _]| !start.is_empty()))
+    }
+
+    fn check_signature(&self, page: &mut LogPage, path: &str, heads: &LogHeadRow) {
+        let (length, ledger) = (count_sealed(heads), self.context.policy.read_ledger());
+        if length == 0 {
+            return;
+        }
+        let text = describe_head(path, length, &heads.digest);
+        if !ledger.has_signed(self.context.domain(), &[text.as_bytes()], &heads.signature) {
+            page.add_finding(path, "the domain has not signed its head");
+        }
+        let [digest, signature] = [&heads.digest, &heads.signature].map(|it| HEXLOWER.encode(it));
+        page.audit.heads.push(v1::SignedLogHead {
+            file: path.to_owned(),
+            length,
+            digest,
+            signature,
+        });
+    }
+}

@@ -1,0 +1,232 @@
+//! The regulator's report on one domain, and the alerts that follow from it.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::report::release_cells;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::{CaseRow, CensusLabel};
+use bailiwick_proto::{v1, validate};
+use prost::Message as _;
+
+use super::figures::{ReleasedCells, round_figure};
+use super::{AuditService, name_counted_place};
+use crate::service::desk::CaseKind;
+use crate::service::report::format_day;
+use crate::service::user_controls::time_to_rfc3339;
+use crate::users::read::{RowReader, read_census};
+
+const DAYS_DEFAULT: u32 = 30;
+/// No cell is kept longer.
+const DAYS_MAX: u32 = 3700;
+/// A day is closed this long after its end. All nodes have handed their counts in by then.
+const CLOSING_MS: i64 = 120_000;
+/// The alerts rest on this many closed days.
+const ALERT_DAYS: u32 = 7;
+const ALERT_INTERVAL: Duration = Duration::from_secs(600);
+/// An open case is late once this share of its time is left.
+const LEFT_SHARE_DIVISOR: i64 = 6;
+
+/// The days and the place that a report is about.
+struct ReportScope {
+    days: RangeInclusive<u32>,
+    place: Option<Jurisdiction>,
+}
+
+impl ReportScope {
+    fn has_place(&self, code: &str) -> bool {
+        let is_within = |place| code.parse().is_ok_and(|own: Jurisdiction| own.is_within(place));
+        self.place.as_ref().is_none_or(is_within)
+    }
+
+    fn has_time(&self, at_ms: i64) -> bool {
+        u32::try_from(at_ms / DAY_MS).is_ok_and(|day| self.days.contains(&day))
+    }
+
+    fn has_written_time(&self, at: &str) -> bool {
+        at.parse().is_ok_and(|at: jiff::Timestamp| self.has_time(at.as_millisecond()))
+    }
+}
+
+fn count_cases(kind: CaseKind, cases: &[CaseRow], now_ms: i64) -> v1::CaseFigures {
+    let cases = Vec::from_iter(cases.iter().filter(|case| case.kind == kind.as_str()));
+    let times = cases.iter().filter_map(|case| Some(case.answered_ms? - case.received_ms));
+    let mut times = Vec::from_iter(times);
+    times.sort_unstable();
+    let to_days = |ms: &i64| round_figure(*ms as f64 / DAY_MS as f64);
+    let late = cases.iter().filter(|case| case.answered_ms.unwrap_or(now_ms) > case.due_ms);
+    v1::CaseFigures {
+        kind: kind.as_str().to_owned(),
+        received: cases.len() as u32,
+        answered: times.len() as u32,
+        late: late.count() as u32,
+        days_median: times.get(times.len() / 2).map(to_days),
+        days_max: times.last().map(to_days),
+    }
+}
+
+impl AuditService {
+    fn count_days(&self, before_ms: i64) -> u32 {
+        u32::try_from((self.context.now().0 - before_ms) / DAY_MS).unwrap_or_default()
+    }
+
+    pub(super) async fn build_report(
+        &self,
+        request: &v1::AuditReportRequest,
+    ) -> Result<v1::AuditReport, Failure> {
+        let (first, last) = validate::parse_period(request.from(), request.to())?.into_inner();
+        let last = if last == u32::MAX { self.count_days(0).max(first) } else { last };
+        let first =
+            if request.from().is_empty() { (last + 1).saturating_sub(DAYS_DEFAULT) } else { first };
+        let place = Some(request.place()).filter(|place| !place.is_empty());
+        let place = place.map(|place| validate::parse_place("place", place)).transpose()?;
+        let scope = ReportScope { days: first..=last, place: place.map(|it| self.widen_place(it)) };
+        let (figures, now) = (self.sum_census(&scope).await?, self.context.now());
+        let cases = self.users.read_all_cases().await?.into_iter().map(|case| case.row);
+        let cases = Vec::from_iter(
+            cases.filter(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms)),
+        );
+        let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
+        let is_silent = |node: &&_| {
+            **node != self.context.identity.node_id() && !self.parts.mesh.is_connected(node)
+        };
+        let mut report = v1::AuditReport {
+            domain: self.context.domain().to_string(),
+            place: scope.place.as_ref().map(|place| place.to_canonical().to_string()),
+            from: format_day(first),
+            to: format_day(last),
+            made_at: time_to_rfc3339(now).unwrap_or_default(),
+            requests: kinds.map(|kind| count_cases(kind, &cases, now.0)).into(),
+            counterfactuals: self.compare_histories(figures.k_min).await?,
+            residents: self.list_residents(),
+            holdings: self.list_holdings(),
+            silent_nodes: self
+                .list_nodes()
+                .iter()
+                .filter(is_silent)
+                .map(|node| node.name.to_string())
+                .collect(),
+            ..figures
+        };
+        let touches =
+            |code: &str| scope.has_place(code) || self.is_ancestor(code, scope.place.as_ref());
+        report.residents.retain(|home| {
+            scope.has_place(&home.place) || self.is_pack_of(&home.place, scope.place.as_ref())
+        });
+        self.add_law(&scope, &mut report);
+        report.suspensions.retain(|it| it.place.as_deref().is_none_or(touches));
+        Ok(report)
+    }
+
+    /// A place that is counted under a larger one would show false zeros. So the report is about that one, and says so.
+    fn widen_place(&self, place: Jurisdiction) -> Jurisdiction {
+        let law = self.context.resolve_law(&place, &place);
+        let counted =
+            law.packs.first().and_then(|pack| name_counted_place(pack, &place).parse().ok());
+        counted.filter(|counted| place.is_within(counted)).unwrap_or(place)
+    }
+
+    fn is_ancestor(&self, code: &str, place: Option<&Jurisdiction>) -> bool {
+        code.parse().is_ok_and(|whole| place.is_some_and(|place| place.is_within(&whole)))
+    }
+
+    /// A place without a pack of its own lives under another's.
+    fn is_pack_of(&self, code: &str, place: Option<&Jurisdiction>) -> bool {
+        let law = place.map(|place| self.context.resolve_law(place, place));
+        law.is_some_and(|law| law.packs.first().is_some_and(|pack| pack.pack.to_string() == code))
+    }
+
+    /// Adds the domain's statements and suspensions of the period, and earlier suspensions that held in it.
+    fn add_law(&self, scope: &ReportScope, report: &mut v1::AuditReport) {
+        let (ledger, domain) = (self.context.policy.read_ledger(), self.context.domain().as_str());
+        let first_page = Some(ledger.report_log(0));
+        let pages =
+            std::iter::successors(first_page, |page| Some(ledger.report_log(page.next?.into())));
+        report.law = pages.flat_map(|page| page.entries).collect();
+        report.law.retain(|entry| entry.domain == domain && scope.has_written_time(&entry.at));
+        report.suspensions = ledger.report_suspensions();
+        report.suspensions.retain(|it| {
+            let at = it.by.as_ref().map_or("", |step| &step.at);
+            let first_ms = i64::from(*scope.days.start()) * DAY_MS;
+            let held = ledger.find_lifting(&it.id).is_none_or(|lifted| lifted.0 >= first_ms);
+            it.domain == domain && (scope.has_written_time(at) || held && at < report.to.as_str())
+        });
+    }
+
+    /// Returns the figures about users, from the closed days of the scope.
+    async fn sum_census(&self, scope: &ReportScope) -> Result<v1::AuditReport, Failure> {
+        let (context, shard) = (&self.context, self.parts.users.shards.first());
+        self.flush_census().await;
+        shard.group.read_barrier(context.time_limits.write_timeout).await?;
+        // Without a lease the packs' own floors are not known.
+        context.require_policy_lease()?;
+        let k_min =
+            context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now());
+        let last = self.count_days(CLOSING_MS).saturating_sub(1);
+        let days = *scope.days.start()..=last.min(*scope.days.end());
+        let release = move |reader: RowReader, days: std::ops::RangeInclusive<u32>| {
+            let mut cells = Vec::new();
+            for day in last.saturating_sub(DAYS_MAX).max(*days.start())..=*days.end() {
+                let to_name = |label| CensusLabel { day: 0, ..label }.encode_to_vec();
+                let stored = read_census(&reader, day)?.into_iter();
+                cells.extend(stored.map(|(label, cell)| (day, to_name(label), cell)));
+            }
+            Ok::<_, Failure>(release_cells(cells, &days, k_min))
+        };
+        let scan = |reader| {
+            let days = days.clone();
+            self.scans.try_scan(move || release(reader, days))
+        };
+        let released = shard.group.scan(scan).await?.into_iter();
+        let released = released.filter_map(|((period, name), cell)| {
+            let label = CensusLabel::decode(name.as_slice()).ok()?;
+            scope.has_place(&label.place).then_some((period, label, cell))
+        });
+        let (items, bounds) =
+            (self.parts.catalog.view().len(), &self.recommendations.ranking.bounds);
+        Ok(v1::AuditReport { k_min, ..ReleasedCells(released.collect()).to_report(items, bounds) })
+    }
+
+    /// Raises the alerts, again and again.
+    pub(crate) async fn watch_bounds(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(ALERT_INTERVAL).await;
+            if let Err(failure) = self.raise_alerts().await {
+                tracing::debug!(%failure, "the alerts of the report stay as they were");
+            }
+        }
+    }
+
+    /// Tells operators of figures outside their bounds, and of cases that near their deadline. One node does it for all.
+    ///
+    /// # Errors
+    /// A [`Failure`] if the domain's rows or packs are not confirmed.
+    pub async fn raise_alerts(&self) -> Result<(), Failure> {
+        let (mut alerts, mut late, machine) = (Vec::new(), 0, &self.parts.machine);
+        if self.parts.users.shards.first().group.is_leader() {
+            let (today, now_ms) = (self.count_days(0), self.context.now().0);
+            let scope = ReportScope { days: today.saturating_sub(ALERT_DAYS)..=today, place: None };
+            alerts = self.sum_census(&scope).await?.alerts;
+            let is_late = |case: &CaseRow| {
+                case.answered_ms.is_none()
+                    && case.due_ms - now_ms < (case.due_ms - case.received_ms) / LEFT_SHARE_DIVISOR
+            };
+            late = self.users.read_all_cases().await?.iter().filter(|it| is_late(&it.row)).count();
+        }
+        machine.audit.value_alerts.store(alerts.len() as u64, Ordering::Relaxed);
+        machine.audit.late_cases.store(late as u64, Ordering::Relaxed);
+        // Warnings need no token, so they have no figures.
+        let words = "figures of public value have left their bounds: run `bailiwick audit report`";
+        machine.report("public value", (!alerts.is_empty()).then(|| words.to_owned()));
+        let words = format!(
+            "{late} requests near or pass their legal deadline: answer them in the console"
+        );
+        machine.report("requests", (late > 0).then_some(words));
+        Ok(())
+    }
+}

@@ -1,0 +1,265 @@
+//! The cases of the desk: each has a deadline by its pack, and names who acted.
+
+use std::cmp::Reverse;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::policy::LimitKind;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::request_check::CheckedRequest as _;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
+use bailiwick_proto::{v1, validate};
+use bailiwick_raft::types::LogVersion;
+use data_encoding::HEXLOWER;
+use prost::Message as _;
+
+use super::DeskCall;
+use crate::service::UserService;
+use crate::service::audit::{is_probe, name_counted_place};
+use crate::service::caller::VerifiedCaller;
+use crate::service::user::access::LocalUser;
+use crate::service::user_controls::time_to_rfc3339;
+use crate::users::CommandTime;
+use crate::users::read::{StoredCase, read_cases, read_complaints};
+
+const LISTED_CASES_MAX: usize = 200;
+
+/// The occasion of a case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::service) enum CaseKind {
+    Lookup,
+    Access,
+    Erasure,
+    Complaint,
+}
+
+impl CaseKind {
+    pub(in crate::service) fn as_str(self) -> &'static str {
+        match self {
+            Self::Lookup => "lookup",
+            Self::Access => "access",
+            Self::Erasure => "erasure",
+            Self::Complaint => "complaint",
+        }
+    }
+}
+
+fn name_staff(staff: &VerifiedCaller) -> Option<String> {
+    let token = staff.verified.as_ref()?;
+    let key = token.server_key.as_ref().map(|key| format!("key {}", key.name));
+    key.or_else(|| Some(token.subject.as_str().to_owned()))
+}
+
+/// Returns a home's state at most, since the code in a token could be as fine as a street.
+fn shorten_home(home: &Jurisdiction) -> String {
+    let home = home.to_canonical();
+    let parts = if home.as_str().starts_with("EU-") { 3 } else { 2 };
+    Vec::from_iter(home.as_str().split('-').take(parts)).join("-")
+}
+
+fn format_ms(at_ms: i64) -> String {
+    time_to_rfc3339(UnixMillis(at_ms)).unwrap_or_default()
+}
+
+impl UserService {
+    /// Returns an open case. Those of one user, kind and day with the same `detail` are one case.
+    fn open_case(
+        &self,
+        (user, home): (&LocalUser, &Jurisdiction),
+        (kind, detail): (CaseKind, &[u8]),
+        received: UnixMillis,
+    ) -> StoredCase {
+        let (law, today) = (self.context.resolve_law(home, home), self.context.now().0 / DAY_MS);
+        let limit =
+            if kind == CaseKind::Erasure { LimitKind::ErasureDays } else { LimitKind::AccessDays };
+        let row = CaseRow {
+            kind: kind.as_str().to_owned(),
+            place: law.packs.first().map(|pack| name_counted_place(pack, home)).unwrap_or_default(),
+            home: shorten_home(home),
+            received_ms: received.0,
+            due_ms: received.0 + i64::from(law.policy.limits.get(limit)) * DAY_MS,
+            found: true,
+            ..CaseRow::default()
+        };
+        let parts = [kind.as_str().as_bytes(), &today.to_be_bytes(), detail];
+        StoredCase { user: user.key, id: self.users.shards.case_id(&user.key, &parts), row }
+    }
+
+    pub(super) fn describe_case(
+        &self,
+        call: &DeskCall,
+        user: &LocalUser,
+        kind: CaseKind,
+        found: bool,
+    ) -> StoredCase {
+        let (by, now) = (name_staff(&call.staff), self.context.now());
+        let detail = (kind, by.as_deref().unwrap_or_default().as_bytes());
+        let received = call.query.received.map_or(now, |received| received.min(now));
+        let mut case = self.open_case((user, &call.query.home), detail, received);
+        (case.row.by, case.row.found) = (by, found);
+        case
+    }
+
+    pub(super) async fn record_case(&self, case: &StoredCase) -> Result<(), Failure> {
+        let (row_key, id) = (case.user.as_bytes().into(), case.id.into());
+        let change = Change::DeskCase(CaseChange { row_key, id, row: Some(case.row.clone()) });
+        self.users.commit_plain(&self.users.shards.shard_of(&case.user), change).await.map(drop)
+    }
+
+    pub(super) async fn answer_case(
+        &self,
+        staff: &VerifiedCaller,
+        mut case: StoredCase,
+    ) -> Result<StoredCase, Failure> {
+        (case.row.answered_ms, case.row.by) = (Some(self.context.now().0), name_staff(staff));
+        self.record_case(&case).await.map(|()| case)
+    }
+
+    async fn store_complaint(
+        &self,
+        case: &StoredCase,
+        complaint: v1::Complaint,
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        let shard = &self.users.locate_key(case.user).await?.shard;
+        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        let row = ComplaintRow { format: 0, id: case.id.into(), complaint: Some(complaint) };
+        let build = || {
+            let when = CommandTime { asked_at, proposed_at: self.context.now() };
+            shard.builder.record_complaint(shard.group.reader(), &case.user, row.clone(), when)
+        };
+        self.users.propose_with_retry(shard, build).await.map(drop)
+    }
+
+    /// Stores a user's complaint, and opens its case.
+    pub(in crate::service) async fn file_complaint(
+        &self,
+        caller: &VerifiedCaller,
+        request: v1::ComplaintRequest,
+    ) -> Result<v1::Complaint, Failure> {
+        request.check()?;
+        let user = self.users.require_stored_user(caller).await?;
+        let detail = (CaseKind::Complaint, &request.encode_to_vec()[..]);
+        let case = self.open_case((&user, caller.home()), detail, self.context.now());
+        let complaint = v1::Complaint {
+            id: HEXLOWER.encode(&case.id),
+            text: request.text,
+            item: request.item.filter(|item| !item.is_empty()),
+            log_id: request.log_id.filter(|id| !id.is_empty()),
+            at: format_ms(case.row.received_ms),
+            due_at: format_ms(case.row.due_ms),
+            answer: None,
+        };
+        self.store_complaint(&case, complaint.clone(), caller.asked_at).await?;
+        if !is_probe(caller) {
+            self.record_case(&case).await?;
+        }
+        self.users.note_token_of_change(caller, &user).await;
+        Ok(complaint)
+    }
+
+    /// Reads all cases of the domain, as the groups' leaders have them.
+    pub(in crate::service) async fn read_all_cases(&self) -> Result<Vec<StoredCase>, Failure> {
+        let mut cases = Vec::new();
+        for shard in
+            self.users.shards.list_confirmed(self.context.time_limits.write_timeout).await?
+        {
+            cases.extend(
+                shard
+                    .group
+                    .scan(|rows| self.event_scans.try_scan(move || read_cases(&rows, None)))
+                    .await?,
+            );
+        }
+        Ok(cases)
+    }
+
+    async fn read_own_cases(&self, staff: &VerifiedCaller) -> Result<Vec<StoredCase>, Failure> {
+        let (token, mut cases) = (staff.require_token()?, self.read_all_cases().await?);
+        cases.retain(|case| case.row.home.parse().is_ok_and(|home| token.may_speak_for(&home)));
+        Ok(cases)
+    }
+
+    pub(super) async fn list_cases(
+        &self,
+        staff: &VerifiedCaller,
+    ) -> Result<v1::DeskCases, Failure> {
+        let cases = self.read_own_cases(staff).await?.into_iter();
+        let (mut answered, mut open): (Vec<_>, Vec<_>) =
+            cases.partition(|case| case.row.answered_ms.is_some());
+        open.sort_by_key(|case| case.row.due_ms);
+        answered.sort_by_key(|case| Reverse(case.row.answered_ms));
+        let open_count = open.len() as u32;
+        open.truncate(LISTED_CASES_MAX);
+        answered.truncate(LISTED_CASES_MAX);
+        let (open, answered) =
+            (self.cases_to_proto(open).await, self.cases_to_proto(answered).await);
+        Ok(v1::DeskCases { open_count, open, answered })
+    }
+
+    /// Closes a case. The user gets the answer, unless they were erased.
+    pub(super) async fn answer_complaint(
+        &self,
+        staff: &VerifiedCaller,
+        request: v1::AnswerCaseRequest,
+    ) -> Result<v1::DeskCase, Failure> {
+        request.check()?;
+        let id = validate::parse_erasure_id(&request.id)?;
+        let case = self.read_own_cases(staff).await?.into_iter().find(|case| case.id == id);
+        let case =
+            case.ok_or_else(|| Failure::new(ErrorKind::NotFound, "there is no such case"))?;
+        let complaint = self.find_complaint(&case).await?;
+        if case.row.answered_ms.is_some() {
+            return match complaint.is_some_and(|stored| stored.answer() != request.answer) {
+                true => Err(Failure::new(ErrorKind::Stale, "this case has its answer already")),
+                false => Ok(self.case_to_proto(case).await),
+            };
+        }
+        if complaint.is_some() {
+            let answer = v1::Complaint { answer: Some(request.answer), ..Default::default() };
+            self.store_complaint(&case, answer, staff.asked_at).await?;
+        }
+        Ok(self.case_to_proto(self.answer_case(staff, case).await?).await)
+    }
+
+    /// Fails only if the user's group is out of reach. The case of a user who can't be read can still be closed.
+    async fn find_complaint(&self, case: &StoredCase) -> Result<Option<v1::Complaint>, Failure> {
+        if case.row.kind != CaseKind::Complaint.as_str() {
+            return Ok(None);
+        }
+        let (shard, id) = (self.users.shards.shard_of(&case.user), HEXLOWER.encode(&case.id));
+        let all =
+            match shard.group.read(|rows| read_complaints(rows, &shard.cipher, &case.user)).await {
+                Err(failure) if failure.kind == ErrorKind::Unavailable => return Err(failure),
+                read => read.ok(),
+            };
+        Ok(all.and_then(|all| {
+            self.context.open_local(&all).ok()?.iter().find(|own| own.id == id).cloned()
+        }))
+    }
+
+    pub(super) async fn cases_to_proto(&self, cases: Vec<StoredCase>) -> Vec<v1::DeskCase> {
+        let mut converted = Vec::new();
+        for case in cases {
+            converted.push(self.case_to_proto(case).await);
+        }
+        converted
+    }
+
+    async fn case_to_proto(&self, case: StoredCase) -> v1::DeskCase {
+        v1::DeskCase {
+            id: HEXLOWER.encode(&case.id),
+            // One group out of reach must not hide the other cases.
+            complaint: self.find_complaint(&case).await.unwrap_or_default(),
+            kind: case.row.kind,
+            place: case.row.place,
+            received_at: format_ms(case.row.received_ms),
+            due_at: format_ms(case.row.due_ms),
+            answered_at: case.row.answered_ms.map(format_ms),
+            by: case.row.by,
+            found: case.row.found,
+        }
+    }
+}

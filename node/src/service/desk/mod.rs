@@ -1,0 +1,202 @@
+//! The desk: staff find, export and erase a named user.
+//!
+//! The desk acts as that user, with a token that the domain mints. So it reaches what the user's own request reaches,
+//! other domains included.
+
+mod cases;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1::desk_server::Desk;
+use bailiwick_proto::validate::DeskQuery;
+use bailiwick_proto::{v1, validate};
+use tonic::{Request, Response};
+
+pub(super) use self::cases::CaseKind;
+use super::UserService;
+use super::caller::VerifiedCaller;
+use super::grpc::RpcResult;
+use super::user::access::LocalUser;
+use crate::users::read::{has_traces, read_cases, read_erased_at};
+
+/// A request of staff, and the user whom it is about.
+struct DeskCall {
+    staff: VerifiedCaller,
+    subject: VerifiedCaller,
+    query: DeskQuery,
+    request: v1::DeskRequest,
+}
+
+#[tonic::async_trait]
+impl Desk for UserService {
+    async fn find(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::UserSummary> {
+        let call = self.open_call("Desk/Find", request).await?;
+        Ok(Response::new(self.summarize_user(&call).await?))
+    }
+
+    async fn export(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ExportResponse> {
+        let call = self.open_call("Desk/Export", request).await?;
+        let v1::DeskRequest { page, decisions_before, .. } = call.request.clone();
+        let user = self.users.require_stored_user(&call.subject).await?;
+        let request = v1::ExportRequest { page, decisions_before };
+        let export = self.export_user_data(&call.subject, &user, &request).await?;
+        // A later page does not say whether the user was found, and is recorded if it is asked for alone.
+        let case = self.describe_case(&call, &user, CaseKind::Access, export.found != Some(false));
+        self.answer_case(&call.staff, case).await?;
+        Ok(Response::new(export))
+    }
+
+    async fn erase(&self, request: Request<v1::DeskRequest>) -> RpcResult<v1::ErasureReceipt> {
+        let call = self.open_call("Desk/Erase", request).await?;
+        Ok(Response::new(self.erase_named_user(&call).await?))
+    }
+
+    async fn list(&self, request: Request<v1::ListCasesRequest>) -> RpcResult<v1::DeskCases> {
+        let (staff, _) = self.context.accept(request)?;
+        Ok(Response::new(self.list_cases(&staff).await?))
+    }
+
+    async fn answer(&self, request: Request<v1::AnswerCaseRequest>) -> RpcResult<v1::DeskCase> {
+        let (staff, request) = self.context.accept(request)?;
+        Ok(Response::new(self.answer_complaint(&staff, request).await?))
+    }
+}
+
+fn refuse_home(words: String) -> Failure {
+    Failure { field: Some("home".into()), ..Failure::new(ErrorKind::Refused, words) }
+}
+
+impl UserService {
+    async fn open_call(
+        &self,
+        method: &str,
+        request: Request<v1::DeskRequest>,
+    ) -> Result<DeskCall, Failure> {
+        let (staff, request) = self.context.accept_for_method(method, request)?;
+        let query = validate::validate_desk_request(&request)?;
+        self.context.require_policy_lease()?;
+        if let Some(other) = self.find_other_domain(&query.home) {
+            return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
+        }
+        if !staff.require_token()?.may_speak_for(&query.home) {
+            return Err(refuse_home("your issuer may not speak for this home".into()));
+        }
+        if query.received > Some(self.context.now().plus_ms(bailiwick_core::time::DAY_MS)) {
+            return Err(Failure::invalid_field("received", "received is in the future"));
+        }
+        let subject = self.find_subject(&staff, &query).await?;
+        // A visitor's slice stands under the same key, and is not for this domain's staff.
+        let user = self.users.locate_user(&subject).await?;
+        self.users.ensure_fresh(&user).await?;
+        let stored = self.users.read_known(&user).ok().and_then(|known| known.facts);
+        if let Some(other) = stored.and_then(|facts| self.find_other_domain(&facts.home)) {
+            let words = format!("this user lives in domain {other}: ask its staff");
+            return Err(Failure { field: Some("user".into()), ..refuse_home(words) });
+        }
+        Ok(DeskCall { staff, subject, query, request })
+    }
+
+    /// Returns the domain of a home, if that is another one of the cluster.
+    fn find_other_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
+        let domain = self.context.resolve_law(home, home).home.domain.clone();
+        domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
+    }
+
+    /// Returns the named user as a caller. Staff seldom know the issuer, so the one counts that has such a user.
+    async fn find_subject(
+        &self,
+        staff: &VerifiedCaller,
+        query: &DeskQuery,
+    ) -> Result<VerifiedCaller, Failure> {
+        let token = staff.require_token()?;
+        let mut issuers = self.context.token_verifier.list_user_issuers(self.context.domain());
+        issuers.retain(|issuer| {
+            query.issuer.as_ref().is_none_or(|named| named == issuer)
+                && (token.server_key.is_none() || *issuer == token.issuer)
+        });
+        let to_caller = |issuer: &Issuer| {
+            let user = (issuer, &query.subject, &query.home);
+            let mut caller =
+                self.context.caller_from_token(&self.context.mint_own_token(user, "person"))?;
+            caller.verified.iter_mut().for_each(|own| own.homes.clone_from(&token.homes));
+            (caller.asked_at, caller.wants_receipt) = (staff.asked_at, false);
+            Ok::<_, Failure>(caller)
+        };
+        let mut found = Vec::new();
+        for issuer in issuers.iter().filter(|_| issuers.len() > 1) {
+            let caller = to_caller(issuer)?;
+            let user = self.users.locate_user(&caller).await?;
+            if self.is_known(&caller, &user).await?
+                || has_traces(user.shard.group.reader(), &user.key)?
+            {
+                found.push(issuer);
+            }
+        }
+        let refuse = |words: String| Err(Failure::invalid_field("issuer", words));
+        match (found.as_slice(), issuers.first()) {
+            ([issuer], _) => to_caller(issuer),
+            ([], Some(issuer)) => to_caller(issuer),
+            ([], None) => refuse("issuer is none whose users you may name".into()),
+            (several, _) => {
+                let names = Vec::from_iter(several.iter().map(|issuer| issuer.as_str()));
+                refuse(format!("several issuers have this id; name one: {}", names.join(", ")))
+            }
+        }
+    }
+
+    async fn summarize_user(&self, call: &DeskCall) -> Result<v1::UserSummary, Failure> {
+        let user = self.users.require_stored_user(&call.subject).await?;
+        let first_page = v1::ExportRequest { page: Some(String::new()), decisions_before: None };
+        let export = self.export_user_data(&call.subject, &user, &first_page).await?;
+        let case = self.describe_case(call, &user, CaseKind::Lookup, export.found());
+        self.answer_case(&call.staff, case).await?;
+        let mut cases = user.shard.group.read(|rows| read_cases(rows, Some(&user.key))).await?;
+        cases.sort_by_key(|case| std::cmp::Reverse(case.row.received_ms));
+        let v1::Interests { categories, creators, languages, .. } =
+            export.interests.clone().unwrap_or_default();
+        Ok(v1::UserSummary {
+            found: export.found(),
+            domain: self.context.domain().to_string(),
+            events: export.events.len() as u32,
+            profile_items: export.profile.len() as u32,
+            interests: (categories.len() + creators.len() + languages.len()) as u32,
+            blocked: export.blocked.len() as u32,
+            decisions: export.decisions.len() as u32,
+            has_more: export.next_page.is_some() || export.decisions_since.is_some(),
+            consent: export.consent.clone().filter(|_| export.found()),
+            facts: export.facts,
+            visitor_slices: export.visitor_slices,
+            missing_nodes: export.missing_nodes,
+            erasure: self.erasures.report_last_erasure(&call.subject, &user).await?,
+            cases: self.cases_to_proto(cases).await,
+        })
+    }
+
+    async fn has_own_erasure(&self, call: &DeskCall, user: &LocalUser) -> Result<bool, Failure> {
+        Ok(self
+            .erasures
+            .report_last_erasure(&call.subject, user)
+            .await?
+            .is_some_and(|it| it.found()))
+    }
+
+    /// The case is opened first, so no erasure lacks the record of who acted.
+    async fn erase_named_user(&self, call: &DeskCall) -> Result<v1::ErasureReceipt, Failure> {
+        let user = self.users.require_stored_user(&call.subject).await?;
+        let is_known = self.is_known(&call.subject, &user).await?;
+        let case = self.describe_case(call, &user, CaseKind::Erasure, is_known);
+        self.record_case(&case).await?;
+        let receipt = match read_erased_at(user.shard.group.reader(), &user.key)? {
+            // The last erasure is sent again. That mends one that broke off, and keeps its certificate.
+            Some(asked_at) if !is_known && self.has_own_erasure(call, &user).await? => {
+                let mut subject = call.subject.clone();
+                subject.asked_at = asked_at;
+                let receipt = self.erasures.erase_user(&subject, false).await?;
+                v1::ErasureReceipt { found: Some(false), signature: Default::default(), ..receipt }
+            }
+            _ => self.erasures.erase_user(&call.subject, is_known).await?,
+        };
+        self.answer_case(&call.staff, case).await.map(|_| receipt)
+    }
+}

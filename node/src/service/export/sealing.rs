@@ -1,0 +1,91 @@
+//! Hands the heads of this node's decision log to the domain.
+
+use std::time::Duration;
+
+use bailiwick_core::policy::LimitKind;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::DecisionFileRequest;
+use bailiwick_proto::store::LogHead;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_raft::types::LogVersion;
+
+use super::DecisionFinder;
+use super::handover::read_files;
+use crate::blobs::sha256_of;
+use crate::decision_log::folder::{LogExpiry, LogFileName, list_logs};
+use crate::decision_log::{count_sealed, extend_digest, read_unsealed};
+use crate::users::read::read_log_heads;
+
+/// A node can change its newest decisions for this long.
+const SEAL_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Returns the text that a domain signs for a head.
+pub(in crate::service) fn describe_head(file: &str, length: u64, digest: &[u8]) -> String {
+    format!("head {file} {length} {}", data_encoding::HEXLOWER.encode(digest))
+}
+
+impl DecisionFinder {
+    /// Seals what is new, again and again.
+    pub(crate) async fn maintain_heads(&self) {
+        loop {
+            tokio::time::sleep(SEAL_INTERVAL).await;
+            if let Err(failure) = self.seal_files().await {
+                tracing::debug!(%failure, "the decision log is not sealed yet");
+            }
+        }
+    }
+
+    pub(in crate::service) fn find_expiry(&self) -> LogExpiry {
+        let (context, now) = (&self.users.context, self.users.context.now());
+        let days = context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now);
+        LogExpiry { now, log_days_max: days }
+    }
+
+    pub(super) async fn seal_files(&self) -> Result<(), Failure> {
+        self.users.context.require_policy_lease()?;
+        let (mut sealed, dir) = (self.sealed_lengths.lock().await, self.dir.clone());
+        let list = move || read_files(&dir, &DecisionFileRequest::default());
+        let lengths = self.scans.run_scan(list).await?.map_err(Failure::broken)?.lengths;
+        sealed.retain(|file, _| lengths.contains_key(file));
+        for (file, length) in lengths {
+            if let Some(name) = LogFileName::parse_records(&file)
+                && sealed.get(&file) != Some(&length)
+            {
+                self.seal_file(&file, name).await?;
+                sealed.insert(file, length);
+            }
+        }
+        Ok(())
+    }
+
+    async fn seal_file(&self, file: &str, name: LogFileName) -> Result<(), Failure> {
+        let (shard, expiry) = (self.users.shards.first(), self.find_expiry());
+        let heads = shard
+            .group
+            .read(|rows| read_log_heads(rows, file))
+            .await?
+            .remove(file)
+            .unwrap_or_default();
+        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        let (dir, path, offset) = (self.dir.clone(), file.to_owned(), count_sealed(&heads));
+        let read = move || {
+            let (log, name) = path.split_once('/')?;
+            let bytes = read_unsealed(&list_logs(&dir).ok()?.get(log)?.join(name), offset).ok()?;
+            Some((u32::try_from(bytes.len()).ok().filter(|it| *it > 0)?, sha256_of(&bytes)))
+        };
+        // A broken file is left as it is, and an audit names it.
+        let new = self.scans.run_scan(read).await?.filter(|_| !expiry.has_expired(file));
+        let Some((length, sha256)) = new else { return Ok(()) };
+        let digest = extend_digest(&heads.digest, &sha256);
+        let text = describe_head(file, offset + u64::from(length), &digest);
+        let head = LogHead {
+            file: file.to_owned(),
+            offset,
+            length,
+            sha256: sha256.into(),
+            signature: self.users.context.signer.sign_for_audit(&[text.as_bytes()]),
+            expires_ms: expiry.find_end(name).0,
+        };
+        self.users.commit_plain(&shard, Change::LogHead(head)).await.map(drop)
+    }
+}

@@ -1,0 +1,313 @@
+//! One request's access to a users group, wherever the group is. It goes on when the group leaves this node.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{RowRange, RowsRequest};
+use bailiwick_raft::types::LogVersion;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::HolderClient;
+use crate::cluster::{
+    CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
+    forward_command, require_log_version,
+};
+use crate::crypto::UserKey;
+use crate::users::read::{RowReader, prefix_to_end, touch_rows};
+
+/// The time limit of a fetch for a request.
+const READ_TIMEOUT: Duration = Duration::from_millis(300);
+/// The time limit of each page of a scan.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The bytes of a row's key up to the end of its kind and tenant, and up to the end of its user.
+const KIND_BYTES: usize = 5;
+const USER_BYTES: usize = KIND_BYTES + 32;
+
+/// Reads a group's rows and proposes its commands.
+pub struct GroupAccess {
+    holders: Arc<HolderClient>,
+    /// The user whose rows each fetch brings along.
+    user: Option<UserKey>,
+    replica: Option<Arc<RaftGroup>>,
+    reader: RowReader,
+    /// `None` until the first fetch.
+    last_fetch: Mutex<Option<FetchFacts>>,
+}
+
+#[derive(Clone)]
+struct FetchFacts {
+    /// The rows hold all that was committed before this moment.
+    confirmed_at: Option<Instant>,
+    leader: Option<NodeId>,
+}
+
+impl GroupAccess {
+    pub(super) fn new(holders: Arc<HolderClient>, user: Option<UserKey>) -> Self {
+        let replica = holders.groups.get_served(&holders.group);
+        let reader =
+            replica.as_ref().map_or_else(RowReader::without_rows, |it| it.reader().clone().into());
+        Self { holders, user, replica, reader, last_fetch: Mutex::default() }
+    }
+
+    /// The group's id.
+    #[must_use]
+    pub fn id(&self) -> &GroupId {
+        &self.holders.group
+    }
+
+    /// This node's replica, while the rows come from it.
+    #[must_use]
+    pub fn replica(&self) -> Option<&Arc<RaftGroup>> {
+        self.replica.as_ref().filter(|group| self.reader.is_replica() && group.is_served())
+    }
+
+    /// The rows. After any call that waits, it has the user's rows except events, complaints and merges.
+    /// `read` gets the others.
+    #[must_use]
+    pub fn reader(&self) -> &RowReader {
+        &self.reader
+    }
+
+    /// Whether this node leads.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.replica().is_some_and(|group| group.is_leader())
+    }
+
+    /// As [`RaftGroup::require_log_version`].
+    pub(crate) fn require_log_version(&self, version: LogVersion) -> Result<(), Failure> {
+        require_log_version(self.id(), self.reader.log_version(), version)
+    }
+
+    /// Fetches the rows, of any age, unless this node has them.
+    pub(crate) async fn open(&self) -> Result<(), GroupError> {
+        match self.replica().is_some() || self.last_fetch.lock().is_some() {
+            true => Ok(()),
+            false => self.fetch_again(RowsRequest::default(), READ_TIMEOUT).await,
+        }
+    }
+
+    /// Returns the leader, as far as a holder knows it.
+    pub(crate) async fn find_leader(&self) -> Option<NodeId> {
+        self.open().await.ok()?;
+        match self.replica() {
+            Some(group) => group.leader().map(|(_, node)| node),
+            None => self.last_fetch.lock().as_ref()?.leader.clone(),
+        }
+    }
+
+    /// As [`RaftGroup::list_members`]. Empty if no holder answers.
+    pub(crate) async fn list_members(&self) -> Vec<(NodeId, &'static str)> {
+        if let Some(group) = self.replica() {
+            return group.list_members();
+        }
+        let answer =
+            self.holders.fetch(RowsRequest::default(), READ_TIMEOUT).await.unwrap_or_default();
+        let name = |(node, votes): (String, bool)| {
+            Some((node.parse().ok()?, if votes { "voter" } else { "learner" }))
+        };
+        answer.voting.into_iter().filter_map(name).collect()
+    }
+
+    /// As [`RaftGroup::read_barrier`].
+    ///
+    /// # Errors
+    /// [`GroupError`] when no leader confirms the rows in time.
+    pub async fn read_barrier(&self, within: Duration) -> Result<(), GroupError> {
+        let request = RowsRequest { wants_barrier: true, ..RowsRequest::default() };
+        match self.replica() {
+            Some(group) => self.or_fetch(group.read_barrier(within).await, request, within).await,
+            None => self.fetch_again(request, within).await,
+        }
+    }
+
+    /// As [`RaftGroup::wait_applied`].
+    pub(crate) async fn wait_applied(
+        &self,
+        index: u64,
+        within: Duration,
+    ) -> Result<(), GroupError> {
+        let request = RowsRequest { index_min: index, ..RowsRequest::default() };
+        match self.replica() {
+            Some(group) => {
+                self.or_fetch(group.wait_applied(index, within).await, request, within).await
+            }
+            None if !self.reader.is_replica() && self.reader.applied_index() >= index.max(1) => {
+                Ok(())
+            }
+            None => self.fetch_again(request, within).await,
+        }
+    }
+
+    /// As [`RaftGroup::ensure_fresh`].
+    pub(crate) async fn ensure_fresh(
+        &self,
+        age_max: Duration,
+        within: Duration,
+    ) -> Result<(), GroupError> {
+        let request = RowsRequest { wants_barrier: true, ..RowsRequest::default() };
+        if let Some(group) = self.replica() {
+            return self.or_fetch(group.ensure_fresh(age_max, within).await, request, within).await;
+        }
+        self.open().await?;
+        let confirmed_at = self.last_fetch.lock().as_ref().and_then(|last| last.confirmed_at);
+        match confirmed_at.is_some_and(|at| at.elapsed() <= age_max) {
+            true => Ok(()),
+            false => self.fetch_again(request, within).await,
+        }
+    }
+
+    /// Fetches if the replica has failed because the group has left meanwhile.
+    async fn or_fetch(
+        &self,
+        local: Result<(), GroupError>,
+        request: RowsRequest,
+        within: Duration,
+    ) -> Result<(), GroupError> {
+        match local {
+            Err(_) if self.replica().is_none() => self.fetch_again(request, within).await,
+            local => local,
+        }
+    }
+
+    /// As [`RaftGroup::propose`].
+    pub(crate) async fn propose(
+        &self,
+        command: Bytes,
+        within: Duration,
+    ) -> Result<CommittedCommand, GroupError> {
+        if let Some(group) = self.holders.groups.get_served(self.id()) {
+            return group.propose(command, within).await;
+        }
+        let (began, mut leader) = (Instant::now(), self.find_leader().await);
+        loop {
+            let (to, left) =
+                ((&*self.holders.mesh, self.id()), within.saturating_sub(began.elapsed()));
+            let proposed = match &leader {
+                Some(leader) => Box::pin(forward_command(to, leader, command.clone(), left)).await,
+                None => Err(GroupError::NoLeader { group: self.id().clone() }),
+            };
+            // No leader means that nothing was done.
+            if !matches!(proposed, Err(GroupError::NoLeader { .. }))
+                || began.elapsed() > HANDOVER_WAIT_MAX.min(within * 3 / 4)
+            {
+                return proposed.inspect(|done| self.holders.note_index(done.log_index));
+            }
+            sleep(HANDOVER_POLL_INTERVAL).await;
+            let answer = Box::pin(self.holders.fetch(RowsRequest::default(), READ_TIMEOUT)).await?;
+            leader = answer.leader.parse().ok();
+        }
+    }
+
+    /// Runs `read`, and again after fetching what it has lacked.
+    pub(crate) async fn read<T, E: Into<Failure>>(
+        &self,
+        read: impl Fn(&RowReader) -> Result<T, E>,
+    ) -> Result<T, Failure> {
+        self.read_until_complete(false, |reader| ready(read(&reader).map_err(Into::into))).await
+    }
+
+    /// Does the same for a read of many rows. Each fetch reads ahead, and doubles what is here. So all repeats together
+    /// cost about as much as the last one.
+    pub(crate) async fn scan<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        scan: impl Fn(RowReader) -> F,
+    ) -> Result<T, Failure> {
+        self.read_until_complete(true, scan).await
+    }
+
+    async fn read_until_complete<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        is_scan: bool,
+        read: impl Fn(RowReader) -> F,
+    ) -> Result<T, Failure> {
+        let mut pages = 1;
+        loop {
+            self.open().await?;
+            let mut missed = {
+                let found = read(self.reader.clone()).await;
+                let missed = self.reader.take_missed();
+                let has_left =
+                    found.is_err() && self.reader.is_replica() && self.replica().is_none();
+                if missed.is_empty() && !has_left {
+                    return found;
+                }
+                missed
+            };
+            if is_scan {
+                let shared = if self.user.is_some() { USER_BYTES } else { KIND_BYTES };
+                for RowRange { from, to } in &mut missed {
+                    *to = from.get(..shared).map(prefix_to_end).unwrap_or_default().max(to.clone());
+                }
+            }
+            Box::pin(self.fetch_ranges(&self.reader, missed, is_scan, pages)).await?;
+            pages *= if is_scan { 2 } else { 1 };
+        }
+    }
+
+    /// Adds ranges to `reader`, in at most `pages` calls.
+    async fn fetch_ranges(
+        &self,
+        reader: &RowReader,
+        mut ranges: Vec<RowRange>,
+        is_scan: bool,
+        pages: usize,
+    ) -> Result<(), GroupError> {
+        for _ in 0..pages {
+            if ranges.is_empty() {
+                break;
+            }
+            let index_min = reader.applied_index();
+            let request =
+                RowsRequest { ranges: ranges.clone(), index_min, is_scan, ..Default::default() };
+            let answer = self
+                .holders
+                .fetch(request, if is_scan { SCAN_TIMEOUT } else { READ_TIMEOUT })
+                .await?;
+            ranges
+                .iter_mut()
+                .zip(&answer.ranges)
+                .for_each(|(wanted, got)| wanted.from.clone_from(&got.to));
+            ranges.retain(|range| range.from < range.to);
+            reader.add_fetched(answer);
+        }
+        Ok(())
+    }
+
+    /// Replaces all rows by newer ones. On the heap, since every request's future would otherwise carry these calls.
+    fn fetch_again(
+        &self,
+        request: RowsRequest,
+        within: Duration,
+    ) -> BoxFuture<'_, Result<(), GroupError>> {
+        Box::pin(async move {
+            let (fresh, began) = (RowReader::without_rows(), Instant::now());
+            let list_missing = || {
+                touch_rows(&fresh, self.user.as_ref());
+                fresh.take_missed()
+            };
+            let answer = self
+                .holders
+                .fetch(RowsRequest { ranges: list_missing(), ..request }, within)
+                .await?;
+            let age = answer.age_ms.map(|age_ms| Duration::from_millis(age_ms.into()));
+            let confirmed_at = age.and_then(|age| began.checked_sub(age));
+            let facts = FetchFacts { confirmed_at, leader: answer.leader.parse().ok() };
+            fresh.add_fetched(answer);
+            while let missing = list_missing()
+                && !missing.is_empty()
+            {
+                self.fetch_ranges(&fresh, missing, false, 1).await?;
+            }
+            self.reader.replace_with(&fresh);
+            *self.last_fetch.lock() = Some(facts);
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,147 @@
+//! The users of this domain, in one shard per users group. Any node reaches all of them.
+//!
+//! ```text
+//! service ── GroupAccess ─┬─ this node's replica, if it serves the group
+//!                         └─ HolderClient ── sealed rows ──> a holder; commands ──> the leader
+//! ```
+//! A request stays on the node that got it, which decides, opens the rows and ranks. So that work spreads as the
+//! routers spread it, and a merge or an import may touch any groups.
+
+mod access;
+mod holder_calls;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::ids::{GroupId, Issuer, Subject, UnixMillis};
+use bailiwick_core::pinned::Pinned;
+use bailiwick_proto::failure::Failure;
+use futures::future::try_join_all;
+
+pub use self::access::GroupAccess;
+pub(crate) use self::holder_calls::{HolderClient, answer_rows};
+use crate::cluster::RaftGroups;
+use crate::crypto::{DEFAULT_TENANT, DomainSecret, UserKey};
+use crate::users::{self, CommandBuilder, ItemPopularity, RowCipher, UserReadError, UserRecord};
+
+/// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
+#[derive(Clone)]
+pub struct UserShard {
+    /// The group.
+    pub group: Arc<GroupAccess>,
+    /// The cipher that opens and seals the group's rows.
+    pub cipher: Arc<RowCipher>,
+    /// The builder of the group's commands.
+    pub builder: Arc<CommandBuilder>,
+}
+
+/// The parts of a users group that every node of its domain has.
+pub(crate) struct ShardParts {
+    pub(crate) cipher: Arc<RowCipher>,
+    pub(crate) builder: Arc<CommandBuilder>,
+    /// Empty while the group is not on this node.
+    pub(crate) popularity: Arc<ItemPopularity>,
+    pub(crate) holders: Arc<HolderClient>,
+}
+
+/// The shards of all users of this domain.
+pub struct UserShards {
+    pub(crate) secret: DomainSecret,
+    pub(crate) groups: RaftGroups,
+    /// By the group's number.
+    pub(crate) parts: Vec<ShardParts>,
+}
+
+impl From<UserReadError> for Failure {
+    fn from(error: UserReadError) -> Self {
+        Self::new(error.kind(), error.to_string())
+    }
+}
+
+impl UserShards {
+    /// Returns the pseudonymous key of a user in this domain.
+    #[must_use]
+    pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
+        self.secret.user_key(DEFAULT_TENANT, issuer, subject)
+    }
+
+    /// Returns the id of the receipt for an erasure that the user requested at `asked`.
+    #[must_use]
+    pub fn erasure_id(&self, user: &UserKey, asked: UnixMillis) -> [u8; 16] {
+        self.secret.erasure_receipt_id(user, asked)
+    }
+
+    /// Returns the id of a case about a user.
+    #[must_use]
+    pub fn case_id(&self, user: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
+        self.secret.case_id(user, parts)
+    }
+
+    /// Returns the shard that keeps what belongs to the whole domain: the heads of logs, and the census.
+    pub(crate) fn first(&self) -> UserShard {
+        self.shard_at(0, None)
+    }
+
+    /// Returns the shard that a user belongs to.
+    #[must_use]
+    pub fn shard_of(&self, user: &UserKey) -> UserShard {
+        self.shard_at(self.secret.slot_of(user).get().into(), Some(*user))
+    }
+
+    /// Returns the shard of any number. Numbers beyond the last group begin again at the first.
+    pub(crate) fn shard_at(&self, number: usize, user: Option<UserKey>) -> UserShard {
+        // INVARIANT: a configuration has at least one users group.
+        let parts = self.parts.get(number % self.parts.len()).unwrap_or_else(|| unreachable!());
+        let group = GroupAccess::new(Arc::clone(&parts.holders), user).into();
+        UserShard { group, cipher: Arc::clone(&parts.cipher), builder: Arc::clone(&parts.builder) }
+    }
+
+    /// Returns the shard of a group of this domain.
+    pub(crate) fn find(&self, group: &GroupId) -> Option<UserShard> {
+        let number = self.parts.iter().position(|parts| parts.cipher.group() == group)?;
+        Some(self.shard_at(number, None))
+    }
+
+    /// Returns all shards.
+    #[must_use]
+    pub fn list(&self) -> Vec<UserShard> {
+        (0..self.parts.len()).map(|number| self.shard_at(number, None)).collect()
+    }
+
+    /// Returns all shards, with everything that was committed when the call began.
+    pub(crate) async fn list_confirmed(&self, within: Duration) -> Result<Vec<UserShard>, Failure> {
+        let shards = self.list();
+        try_join_all(Vec::from_iter(shards.iter().map(|it| it.group.read_barrier(within)))).await?;
+        Ok(shards)
+    }
+
+    /// Returns the counters of a group, if this node serves it.
+    pub(crate) fn popularity_of(&self, group: &GroupId) -> Option<Arc<ItemPopularity>> {
+        let parts = self.parts.iter().find(|parts| parts.cipher.group() == group)?;
+        self.groups.get_served(group).map(|_| Arc::clone(&parts.popularity))
+    }
+
+    /// Returns the counters of all groups, if this node serves them all.
+    pub(crate) fn list_popularity(&self) -> Option<Vec<Arc<ItemPopularity>>> {
+        self.parts.iter().map(|parts| self.popularity_of(parts.cipher.group())).collect()
+    }
+}
+
+impl UserShard {
+    /// Reads an erasure by the hash of its receipt's id.
+    pub(crate) async fn read_erasure(
+        &self,
+        receipt: &[u8; 32],
+    ) -> Result<Option<users::ErasureProgress>, Failure> {
+        self.group.read(|rows| users::read::read_erasure(rows, receipt)).await
+    }
+
+    /// Returns the user's rows as the shard has them. Without rows, the record is empty.
+    ///
+    /// # Errors
+    /// A failure if the rows can't be read or opened.
+    pub fn read_user(&self, user: &UserKey) -> Result<Pinned<UserRecord>, Failure> {
+        let found = users::read::read_user(self.group.reader(), &self.cipher, user)?;
+        Ok(found.unwrap_or_else(|| Pinned::new(self.cipher.home().clone(), UserRecord::default())))
+    }
+}

@@ -1,0 +1,162 @@
+// Fills the page of a user's data from the public API. All text goes in as text.
+
+import { saveFile } from "./download.js";
+
+const LISTED_MAX = 20;
+const ENDED = "This link has ended, or is not valid. Open this page from the app again.";
+const DEEDS = { view: "viewed", like: "liked", rate: "rated", purchase: "bought", play: "played", cart: "put into the cart", follow: "followed" };
+
+const find = (selector) => document.querySelector(selector);
+const words = JSON.parse(find("#my-data").dataset.words);
+const formatDay = (at) => new Date(at).toLocaleDateString("en", { dateStyle: "long" });
+const nameDomain = (domain) => words.domains[domain] ?? `the region “${domain}”`;
+const items = new Map();
+let contested = {};
+
+// The token leaves the address, so that no bookmark or shared link has it.
+if (location.hash.includes(".")) sessionStorage.setItem("token", location.hash.slice(1));
+history.replaceState(null, "", location.pathname);
+addEventListener("hashchange", () => location.hash.includes(".") && location.reload());
+
+async function call(method, path, message) {
+  const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}`, "x-request-timeout-ms": "30000" };
+  const response = await fetch(path, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
+    throw new Error("The service does not answer. Try again in a moment.", { cause });
+  });
+  if (response.type === "opaqueredirect") throw new Error("Your data are kept elsewhere. Open this page from the app again.");
+  if (response.status === 401) throw new Error(ENDED);
+  const answer = await response.json();
+  if (!response.ok) throw new Error(`That did not work: ${answer.error.message}.`);
+  return answer;
+}
+
+function build(tag, className, ...children) {
+  const element = Object.assign(document.createElement(tag), { className });
+  element.append(...children);
+  return element;
+}
+
+/** Runs a change, and shows its result and the new state. */
+async function act(change) {
+  const said = await change().catch((error) => error.message);
+  if (said) await show().finally(() => find("#notice").replaceChildren(said));
+}
+
+function buildButton(label, subject, change) {
+  return Object.assign(build("button", "button", label), { ariaLabel: `${label}: ${subject}`, onclick: () => act(change) });
+}
+
+function fill(selector, rows, empty) {
+  find(selector).replaceChildren(...(rows.length || !empty ? rows : [build("li", "muted", empty)]));
+}
+
+function buildRow(title, note, ...buttons) {
+  return build("li", "", build("span", "", title), build("span", "buttons", ...buttons), build("small", "", note));
+}
+
+async function send(events, said) {
+  const answer = await call("POST", "/v1/events", { events: events.map((event) => ({ id: crypto.getRandomValues(new BigUint64Array(2)).join("-"), ...event })) });
+  return answer.stored === "none" ? "Nothing was stored, since your choices allow no profile." : said;
+}
+
+const titleOf = (item) => items.get(item)?.title || item;
+
+function showLikes(data, liked) {
+  const counts = new Map();
+  for (const name of liked.flatMap(({ item }) => items.get(item)?.category ?? [])) counts.set(name, (counts.get(name) ?? 0) + 1);
+  const top = [...counts].sort((one, other) => other[1] - one[1]).slice(0, 3).map(([name]) => name);
+  find("#categories").textContent = top.length ? `Mostly: ${top.join(", ")}.` : "";
+  const rows = liked.map(({ item, kind, at }) => {
+    const kinds = new Set([kind, ...data.events.filter((event) => event.item === item && event.kind in DEEDS).map((event) => event.kind)]);
+    const less = () => send([{ item, kind: "dislike" }], "You will see less like this.");
+    const wrong = () => send([...kinds].map((of) => ({ item, kind: "undo", of })), "This no longer counts for you.");
+    const title = titleOf(item);
+    return buildRow(title, `You ${DEEDS[kind]} this on ${formatDay(at)}.`, buildButton("Less", title, less), buildButton("Wrong", title, wrong));
+  });
+  const { categories, creators, languages } = data.interests;
+  const chosen = { categories, creators, languages };
+  for (const [field, names] of Object.entries(chosen)) {
+    const drop = (name) => call("PUT", "/v1/me/interests", { ...chosen, [field]: names.filter((other) => other !== name) });
+    rows.push(...names.map((name) => buildRow(name, "You chose this interest.", buildButton("Wrong", name, () => drop(name).then(() => "The interest is gone.")))));
+  }
+  fill("#likes", rows, "Nothing. Your lists rest on no profile.");
+}
+
+function showImpressions(data, impressions) {
+  const decisions = new Map(data.decisions.map((decision) => [decision.log_id, decision]));
+  const rows = impressions.map(({ item, at, log_id }) => {
+    const decision = decisions.get(log_id);
+    const why = decision ? [words.variants[decision.variant], ...decision.reason_codes.map((code) => words.reasons[code])] : ["How this list was made is not on record here."];
+    const contest = async () => {
+      contested = { item, log_id };
+      find("#contested").textContent = `About: ${titleOf(item)}`;
+      find("#contest textarea").focus();
+    };
+    return buildRow(titleOf(item), `${formatDay(at)}. ${why.join(" ")}`, buildButton("Contest", titleOf(item), contest));
+  });
+  fill("#shown", rows, "Nothing is on record.");
+}
+
+function showChoices({ consent: { consent, toggle }, blocked }) {
+  const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => "Your choice holds from now on.");
+  const hasConsent = ["granted", "parental"].includes(consent);
+  fill("#choices", [
+    hasConsent
+      ? buildRow("You consent to a profile.", "", buildButton("Withdraw", "consent", choose({ consent: "withdrawn" })))
+      : buildRow("You have given no consent.", "", buildButton("Consent", "to a profile", choose({ consent: "granted" }))),
+    toggle === "off"
+      ? buildRow("Personal lists are off.", "", buildButton("Switch on", "personal lists", choose({ toggle: "on" })))
+      : buildRow("Personal lists are not off.", "", buildButton("Switch off", "personal lists", choose({ toggle: "off" }))),
+    ...blocked.slice(0, LISTED_MAX).map((item) =>
+      buildRow(titleOf(item), "You have hidden this.", buildButton("Show again", titleOf(item), () => send([{ item, kind: "unblock" }], "It may be shown again.")))),
+  ]);
+}
+
+async function showPlace({ found, visitor_slices }) {
+  const { edges } = await call("GET", "/v1/edges");
+  const own = edges.find(({ url }) => new URL(url).origin === location.origin);
+  const home = own ? `Your data are stored in ${nameDomain(own.domain)}, encrypted.` : "Your data are stored in your home region, encrypted.";
+  const abroad = visitor_slices.map((domain) => ` What you did in ${nameDomain(domain)} is stored there, as its law demands.`);
+  find("#where").textContent = found ? home + abroad.join("") : "Nothing is stored about you.";
+}
+
+async function load() {
+  const data = await call("GET", "/v1/me/export");
+  const disliked = new Set(data.profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
+  const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
+  const liked = data.profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst).slice(0, LISTED_MAX);
+  const impressions = data.events.filter(({ kind }) => kind === "impression").slice(-LISTED_MAX).reverse();
+  const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...data.blocked.slice(0, LISTED_MAX)]);
+  const fetchItem = (item) => call("GET", `/v1/items/${encodeURIComponent(item)}`).then((found) => items.set(item, found), () => {});
+  await Promise.all([showPlace(data), ...[...named].filter((item) => !items.has(item)).map(fetchItem)]);
+  showLikes(data, liked);
+  showImpressions(data, impressions);
+  showChoices(data);
+  fill("#complaints", data.complaints.map(({ text, answer, due_at }) => buildRow(text, answer ? `Answer: ${answer}` : `You get an answer by ${formatDay(due_at)}.`)));
+  const claims = Uint8Array.from(atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
+  const { sub, child } = JSON.parse(new TextDecoder().decode(claims));
+  return `This page is about the user “${child ?? sub}”. If that is not you, close it. Don't pass its link on.`;
+}
+
+async function show() {
+  const lead = await load().catch((error) => error);
+  find("#sections").hidden = lead instanceof Error;
+  find("#lead").textContent = lead.message ?? lead;
+}
+
+find("#contest").onsubmit = (event) => {
+  event.preventDefault();
+  act(async () => {
+    await call("POST", "/v1/me/complaints", { text: event.target.text.value, ...contested });
+    event.target.reset();
+    [contested, find("#contested").textContent] = [{}, ""];
+    return "Your complaint was sent.";
+  });
+};
+find("#download").onclick = () => act(async () => saveFile("my-data.json", JSON.stringify(await call("GET", "/v1/me/export"), null, 1)));
+find("#reset").onclick = () =>
+  confirm("Forget what you did and liked? This can't be undone.") && act(() => call("POST", "/v1/me/reset", {}).then(() => "You start afresh."));
+find("#erase").onclick = () =>
+  confirm("Erase all your data? This can't be undone.") && act(() => call("DELETE", "/v1/me").then(({ id }) => `Your data are deleted. Your receipt is ${id}.`));
+find("#notice").onclick = () => find("#notice").replaceChildren();
+show();

@@ -1,0 +1,66 @@
+//! The report's exact parts: the staff's work, where which data are, and the history of the law.
+
+use bailiwick_core::places::name_domain;
+use bailiwick_proto::v1::AuditReport;
+use maud::{Markup, html};
+
+use crate::console::parts::{render_panel, render_state, render_step, render_table};
+use crate::console::text::{capitalize, format_time, name_suspension, reveal_controls};
+
+/// A longer history begins folded.
+const OPEN_ENTRIES_MAX: usize = 20;
+
+fn render_requests(report: &AuditReport) -> Markup {
+    let rows = html! { @for it in &report.requests { tr {
+        th scope="row" { (capitalize(&it.kind)) }
+        @for count in [it.received, it.answered, it.late] { td { (count) } }
+        @for days in [it.days_median, it.days_max] { td { @if let Some(days) = days { (format!("{days:.1}")) } } }
+    } } };
+    render_panel(
+        "Requests and complaints",
+        html! {
+            p.muted { "These reached the staff. People who export or erase their data themselves are not among them." }
+            (render_table("Requests", &["Kind", "Arrived", "Answered", "Late", "Days, median", "Days, longest"], rows))
+        },
+    )
+}
+
+fn render_holdings(report: &AuditReport) -> Markup {
+    let holdings = html! { @for it in &report.holdings { tr {
+        th.prose scope="row" { (it.kind) } td { @if it.is_personal { "yes" } @else { "no" } }
+        @if it.nodes.is_empty() { td colspan="3" { "Where the operator keeps them. Only the domain's key opens them." } }
+        @else { td { (capitalize(&name_domain(&it.domain))) } td { (it.regions.join(", ")) } td { (it.nodes.len()) } }
+    } } };
+    let residents = html! { @for it in &report.residents { tr {
+        th.prose scope="row" { (reveal_controls(&it.title)) }
+        td.prose { (capitalize(&Vec::from_iter([&report.domain].into_iter().chain(&it.may_go_to).map(|it| name_domain(it))).join(", "))) }
+        @for days in [it.events_days, it.profile_days, it.log_days] { td { (days) } }
+    } } };
+    render_panel(
+        "Where which data are",
+        html! {
+            (render_table("Holdings", &["Data", "Personal", "Country", "Regions", "Nodes"], holdings))
+            h3.label { "By the residents' law" }
+            (render_table("Residents", &["Residents of", "May be stored in", "Events, days", "Profile, days", "Decisions, days"], residents))
+        },
+    )
+}
+
+pub(super) fn render_records(report: &AuditReport) -> Markup {
+    html! {
+        (render_requests(report))
+        (render_holdings(report))
+        (render_panel(&format!("Suspensions: {}", report.suspensions.len()), html! {
+            ul.rows { @for it in &report.suspensions { li {
+                span { (name_suspension(it)) ": " (reveal_controls(&it.reason)) } (render_state(&it.state)) (render_step(it.by.as_ref()))
+            } } }
+        }))
+        (render_panel("The history of the law", html! { details open[report.law.len() <= OPEN_ENTRIES_MAX] {
+            summary { "Statements in this period: " (report.law.len()) }
+            ul.rows { @for entry in &report.law { li {
+                span { (entry.person.as_deref().unwrap_or("The nodes")) " " (reveal_controls(&entry.summary)) }
+                span.muted { (format_time(&entry.at)) }
+            } } }
+        } }))
+    }
+}

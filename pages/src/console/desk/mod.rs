@@ -1,0 +1,146 @@
+//! The desk: one user's data, and the cases with their deadlines.
+
+mod certificate;
+
+use bailiwick_core::places::name_domain;
+use bailiwick_proto::v1;
+use maud::{Markup, html};
+
+pub use self::certificate::render_certificate;
+use super::StaffView;
+use super::parts::{render_intro, render_panel, render_place_options, render_state, render_table};
+use super::text::{capitalize, format_time, name_code, reveal_controls};
+
+/// Returns what was found, one sentence a line. It names no user.
+#[must_use]
+pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
+    let (home, erasure) = (name_domain(&summary.domain), summary.erasure.as_ref());
+    let erasure = erasure.filter(|erasure| erasure.found != Some(false));
+    let mut lines = vec![match (summary.found, erasure) {
+        (true, _) => format!("This person's data are stored in {home}."),
+        (false, Some(_)) => format!("Nothing is stored about this person in {home} any more."),
+        (false, None) => format!(
+            "No such person in {home}. Check the home, and use the app's id, not an e-mail address."
+        ),
+    }];
+    lines.extend(
+        summary
+            .facts
+            .iter()
+            .map(|it| format!("The app names the home {} and the age {}.", it.home, it.age_band)),
+    );
+    lines.extend(
+        summary
+            .consent
+            .iter()
+            .map(|it| format!("Consent: {}. Personal lists: {}.", it.consent, it.toggle)),
+    );
+    lines.extend(summary.visitor_slices.iter().map(|domain| {
+        format!(
+            "Events of a visit stay in {}. An erasure reaches them, and the export does not.",
+            name_domain(domain)
+        )
+    }));
+    lines.extend(
+        summary
+            .missing_nodes
+            .iter()
+            .map(|node| format!("The decisions of {node} are out of reach.")),
+    );
+    lines.extend(erasure.map(|it| {
+        format!("Erased on {}. {}", format_time(&it.erased_at), certificate::describe_progress(it))
+    }));
+    lines
+}
+
+fn render_case_table(title: &str, cases: &[v1::DeskCase]) -> Markup {
+    let rows = html! { @for case in cases { tr {
+        th scope="row" { (capitalize(&case.kind)) @if !case.found { span.muted { ", no such person" } } }
+        td { (name_code(&case.place)) }
+        td { (format!("{:.10}", case.received_at)) }
+        td { @if case.kind != "lookup" { (format!("{:.10}", case.due_at)) } }
+        td { (format_time(case.answered_at())) @if case.answered_at() > case.due_at.as_str() { " " (render_state("late")) } }
+        td { (reveal_controls(case.by())) }
+    } } };
+    render_table(title, &["Case", "Place", "Arrived", "Due", "Answered", "By"], rows)
+}
+
+/// Renders the part of the desk that shows one user.
+#[must_use]
+pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> String {
+    let (user, more) = (reveal_controls(&request.user), if summary.has_more { "+" } else { "" });
+    let figures = [
+        (summary.events, more, "events"),
+        (summary.profile_items, "", "items in the profile"),
+        (summary.interests, "", "interests"),
+        (summary.blocked, "", "blocked items"),
+        (summary.decisions, more, "decisions"),
+    ];
+    let has_certificate = summary.erasure.as_ref().is_some_and(|it| it.found != Some(false));
+    let part = html! {
+        h3 { (user) }
+        @for line in describe_user(summary) { p { (line) } }
+        @if summary.found { .figures { @for (count, more, label) in figures { p { strong { (count) (more) } (label) } } } }
+        .buttons {
+            button.button.primary[summary.found] data-action="export" { "Download the export" }
+            button.button data-action="erase" data-question={ "Erase “" (user) "”? This can't be undone." } { "Erase" }
+            @if has_certificate { button.button.primary data-action="certificate" { "Download the certificate" } }
+        }
+        details { summary { "This person's cases" } (render_case_table("This person's cases", &summary.cases)) }
+    };
+    part.into_string()
+}
+
+fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
+    html! { li {
+        span { b { (capitalize(&case.kind)) } " from " (name_code(&case.place)) ", " (format_time(&case.received_at)) }
+        span { "Due " (format!("{:.10}", case.due_at)) @if case.due_at < view.law.today.to_string() { " " (render_state("late")) } }
+        @match &case.complaint {
+            Some(complaint) => {
+                blockquote.quoted { @for line in complaint.text.lines() { (reveal_controls(line)) "\n" } }
+                @if let Some(item) = &complaint.item { small { "About the item " (reveal_controls(item)) } }
+            }
+            None if case.kind == "complaint" => { p.muted { "The text is gone: the person was erased, has moved, or was merged into an account." } }
+            None => { p.muted { "This did not finish. Find the person, and try again." } }
+        }
+        form data-case=(case.id) {
+            label { "Answer" textarea name="answer" rows="2" maxlength="2000" required {} }
+            button.button { "Send and close" }
+        }
+    } }
+}
+
+/// Renders the page.
+#[must_use]
+pub fn render_desk(view: &StaffView, cases: &v1::DeskCases) -> String {
+    let is_resident = |file: &&bailiwick_core::policy::PackFile| {
+        let home = view.law.packs.resolve_place(file.pack(), view.law.today).domain;
+        home.is_some_and(|home| home.as_str() == view.status.domain)
+    };
+    let homes = Vec::from_iter(view.law.list_places().into_iter().filter(is_resident));
+    view.render_page("Requests", "Requests", &html! {
+        (render_intro(
+            html! { "Somebody asks " em { "about their data." } },
+            "Check who asks before you act. Each look and each step is recorded with your name.",
+        ))
+        .stack {
+            (render_panel("Find a person", html! {
+                form #find-user method="post" {
+                    label { "The person's id in the app" input name="user" maxlength="128" autocomplete="off" required; }
+                    label { "Home" select name="home" { (render_place_options(&homes, view.law.location.as_str())) } }
+                    label { "The request arrived on" input name="received" type="date" max=(view.law.today); }
+                    label { "Issuer, if asked for" input name="issuer" autocomplete="off"; }
+                    button.button.primary { "Find" }
+                }
+                #user aria-live="polite" {}
+            }))
+            #cases {
+                (render_panel(&format!("Open: {}", cases.open_count), html! {
+                    @if cases.open.is_empty() { p.muted { "No complaint waits." } }
+                    ul.rows { @for case in &cases.open { (render_open_case(view, case)) } }
+                }))
+                (render_panel("Answered", render_case_table("Answered", &cases.answered)))
+            }
+        }
+    })
+}

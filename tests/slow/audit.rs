@@ -1,0 +1,109 @@
+//! An auditor checks nine real processes by the command line.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use bailiwick_client::dev::TokenArgs;
+use bailiwick_tests::catalog;
+use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::person::{TestUser, recommend_request};
+use serde_json::{Value, json};
+
+use crate::BINARY;
+
+/// Runs `bailiwick audit`, and checks that its exit code says what its document says.
+pub fn run_audit(cluster: &Cluster, words: &[&str]) -> Value {
+    let mut command = Command::new(BINARY);
+    let output = command
+        .arg("audit")
+        .args(words)
+        .args(["--json", "--dir"])
+        .arg(cluster.state_dir())
+        .output()
+        .unwrap();
+    let found: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!(output.status.code(), Some((found["ok"] == false).into()), "{found}");
+    found
+}
+
+fn check_residency(cluster: &Cluster) {
+    // Each node has two foreign persons, and each of them leaks in seven ways and by a second key.
+    let planted = run_audit(cluster, &["residency", "--self-test"]);
+    assert_eq!(
+        (&planted["problems"], planted["hits"].as_array().unwrap().len()),
+        (&json!([]), 9 * 2 * 8)
+    );
+    // As on a real cluster: one address, and a token for each domain.
+    let tokens = ["IN", "EU-DE", "US-CA"].map(|home| {
+        cluster.mint_token(&TokenArgs {
+            scope: "audit:read".into(),
+            ..cluster.token_args("audrey", home)
+        })
+    });
+    let (router, flags) =
+        (cluster.router_url("eu"), tokens.iter().flat_map(|token| ["--token", token]));
+    let clean = run_audit(
+        cluster,
+        &Vec::from_iter(["residency", "--router", &router].into_iter().chain(flags)),
+    );
+    assert_eq!(
+        (&clean["ok"], clean["nodes"].as_array().unwrap().len()),
+        (&json!(true), 9),
+        "{clean}"
+    );
+}
+
+/// Returns the longest file of decisions in Europe, and its node.
+fn find_log(cluster: &Cluster) -> (PathBuf, String) {
+    let files = cluster.node_names_in("eu").into_iter().flat_map(|node| {
+        let files = fs::read_dir(cluster.layout().node_dir(&node).join("data/decisions")).unwrap();
+        files.map(move |file| (file.unwrap().path(), node.clone()))
+    });
+    files.max_by_key(|(path, _)| path.metadata().unwrap().len()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_stay_home_and_no_node_can_change_its_past() {
+    let cluster = Cluster::start(BINARY, ClusterMode::ManyProcesses);
+    catalog::load(&cluster).await;
+    check_residency(&cluster);
+
+    for number in 0..30 {
+        TestUser::new(&cluster, &format!("user-{number}"), "EU-DE")
+            .recommend("eu", &recommend_request(3))
+            .await;
+    }
+    let replay = run_audit(&cluster, &["replay"]);
+    let europe = &replay["domains"][0];
+    assert!(replay["ok"] == true && europe["replayed"].as_u64() > Some(30), "{replay}");
+
+    let (path, node) = find_log(&cluster);
+    let bytes = fs::read(&path).unwrap();
+    let (mut changed, name) = (bytes.clone(), path.file_name().unwrap().to_str().unwrap());
+    changed[100] ^= 1;
+    for (damaged, words) in [
+        (Some(&changed[..]), "was changed"),
+        (Some(&bytes[..100]), "are intact"),
+        (None, "no node"),
+    ] {
+        damaged.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).unwrap();
+        let found = run_audit(&cluster, &["verify"])["domains"][0]["findings"].to_string();
+        assert!(found.contains(words) && found.contains(name), "{found}");
+    }
+    fs::write(&path, bytes).unwrap();
+    assert_eq!(run_audit(&cluster, &["verify"])["ok"], true);
+
+    cluster.stop_node(&node).await;
+    let verdict = run_audit(&cluster, &["verify"]);
+    assert_eq!(
+        [&verdict["domains"][0]["missing_nodes"], &verdict["domains"][0]["findings"]],
+        [&json!([node]), &json!([])]
+    );
+    let report = run_audit(&cluster, &["report", "--place", "Germany"]);
+    assert_eq!(
+        [&report["domains"][0]["silent_nodes"], &report["domains"][0]["variants"]],
+        [&json!([node]), &json!([])]
+    );
+}
