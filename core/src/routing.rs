@@ -148,7 +148,7 @@ fn home_status(domain: &DomainId, asked_home: bool, context: &RoutingContext<'_>
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

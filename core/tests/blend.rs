@@ -8,8 +8,8 @@ use bailiwick_core::learning::{
 };
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::ItemMetadata;
-use proptest::collection::{btree_set, vec};
-use proptest::prelude::*;
+use bailiwick_testseed::properties::prop::collection::{btree_set, vec};
+use bailiwick_testseed::properties::*;
 
 const ITEMS: usize = 30;
 

@@ -165,7 +165,7 @@ pub(crate) fn parse_revision(text: &str) -> Option<(GroupRevision, &str, Vec<u8>
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

@@ -11,9 +11,12 @@ use bailiwick_client::ApiClient;
 use bailiwick_client::dev::{DevTokenMinter, StateLayout, TokenArgs};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::AgeBand;
-use bailiwick_demo::dev::Netns;
+use bailiwick_demo::dev::{Netns, create_missing_keys};
 use bailiwick_proto::v1;
+use bailiwick_testseed::draw_key;
 use parking_lot::Mutex;
+
+use crate::wait::eventually;
 
 /// A setting for tests that measure no time. A busy machine can stall for longer than the second of a request.
 pub const PATIENT_ROUTERS: (&str, &str) = ("BAILIWICK_ROUTER_LIMITS__REQUEST_TIMEOUT_MS", "10000");
@@ -127,6 +130,7 @@ impl Cluster {
         settings: &[(&str, &str)],
         namespaces: Vec<Netns>,
     ) -> Self {
+        create_seeded_keys(&StateLayout::new(&state));
         let mut command = Command::new("sh");
         command.args(["-c", KEEPER_SCRIPT, "keeper"]).arg(&dir).arg(binary).args(["dev", "--dir"]);
         command.arg(&state).args(["--base-port", "0", "--data", "none"]);
@@ -297,6 +301,28 @@ impl Cluster {
         leads.then(|| metrics.group_value("raft_term", group)).flatten()
     }
 
+    /// Waits until each of `nodes` has applied the write that returned `revision`.
+    ///
+    /// # Panics
+    /// If the revision names no group and index, or if a node stays behind it.
+    pub async fn await_revision(&self, nodes: &[String], revision: &str) {
+        let mut parts = revision.split(':');
+        let group = parts.next().unwrap();
+        let written: u64 = parts.next().unwrap().parse().unwrap();
+        for node in nodes {
+            eventually(revision, Duration::from_secs(60), || async {
+                let metrics = self.fetch_metrics(node).await.ok_or("no metrics")?;
+                let applied = metrics.group_value("raft_applied_log_index", group);
+                if applied >= Some(written) {
+                    Ok(())
+                } else {
+                    Err(format!("{node} is at {applied:?}"))
+                }
+            })
+            .await;
+        }
+    }
+
     /// Reads the metrics of a node. `None` if the node does not answer.
     pub async fn fetch_metrics(&self, node: &str) -> Option<MetricsText> {
         let client = ApiClient::new(&self.admin_url(node)).ok()?;
@@ -333,6 +359,20 @@ impl MetricsText {
     pub fn labeled_value(&self, name: &str, label: &str, value: &str) -> Option<u64> {
         let start = format!("bailiwick_{name}{{{label}=\"{value}\"}} ");
         self.0.lines().find_map(|line| line.strip_prefix(&start))?.parse().ok()
+    }
+}
+
+/// Gives a new cluster keys that follow from the seed. `row.key` decides the group of each user.
+fn create_seeded_keys(layout: &StateLayout) {
+    if layout.pki_dir().exists() {
+        return;
+    }
+    create_missing_keys(layout).unwrap();
+    fs::write(layout.cluster_key_file(), draw_key()).unwrap();
+    for domain in ["eu", "us", "in"] {
+        for file in ["row.key", "epoch-1.key"] {
+            fs::write(layout.domain_keys_dir(domain).join(file), draw_key()).unwrap();
+        }
     }
 }
 

@@ -107,7 +107,7 @@ fn residual_to_nibble(residual: f32) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
     use crate::quantized::ScoreOrder;

@@ -366,7 +366,7 @@ fn insert_best(best: &mut [(i32, u32); BEST_ENTRY_POINTS], found: (i32, u32)) {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
     use crate::graph::prune::measure_links;

@@ -115,7 +115,7 @@ pub(crate) fn iter_ones(words: &[u64]) -> impl Iterator<Item = u32> + '_ {
 mod tests {
     use std::collections::BTreeSet;
 
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

@@ -155,7 +155,7 @@ dispatched!(
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

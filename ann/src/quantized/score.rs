@@ -354,7 +354,7 @@ mod x86 {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
     use crate::memory::matrix::MatrixView;

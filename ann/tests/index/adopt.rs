@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bailiwick_ann::{AnnError, Filter, IndexOptions, LiveIndex, Metric, RowId, VectorSpace};
 use bailiwick_core::error_kind::ErrorKind;
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 fn space(model: &str) -> VectorSpace {
     VectorSpace::new(model, 3, Metric::Cosine).unwrap()
@@ -85,9 +85,9 @@ proptest! {
     /// generation.
     #[test]
     fn an_adopted_generation_answers_what_the_index_holds(
-        there in proptest::collection::btree_map(0_u32..400, 0_u32..1000, 100..300),
-        gone in proptest::collection::btree_set(0_u32..400, 0..40),
-        changed in proptest::collection::btree_map(0_u32..400, 0_u32..1000, 0..60),
+        there in prop::collection::btree_map(0_u32..400, 0_u32..1000, 100..300),
+        gone in prop::collection::btree_set(0_u32..400, 0..40),
+        changed in prop::collection::btree_map(0_u32..400, 0_u32..1000, 0..60),
         mapped in any::<bool>(),
     ) {
         let folder = tempfile::tempdir().unwrap();

@@ -9,7 +9,7 @@ use bailiwick_ann::{
     Predicate, RowId, SearchPlan, SearchRequest, SearchResponse, VectorSpace,
 };
 use bailiwick_core::error_kind::ErrorKind;
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 const ROWS: RowId = 120;
 const HASH_BYTES: usize = 32;

@@ -8,7 +8,7 @@ use bailiwick_ann::{
     AnnError, Filter, IndexOptions, LiveIndex, LoadedIndex, Metric, RowId, SearchPlan,
     SearchRequest, SearchResponse, VectorPrecision, VectorSpace,
 };
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 const HASH_BYTES: usize = 32;
 

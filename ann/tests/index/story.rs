@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bailiwick_ann::{
     Bitmap, Filter, IndexOptions, LiveIndex, Metric, RowId, SearchHit, VectorSpace,
 };
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 const DIMENSIONS: usize = 6;
 

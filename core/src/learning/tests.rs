@@ -1,6 +1,6 @@
 //! Tests of matrix operations and of the learned item vectors.
 
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use super::*;
 use crate::math::{dot, l2_norm};

@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use proptest::collection::vec;
-use proptest::prelude::*;
+use bailiwick_testseed::properties::prop::collection::vec;
+use bailiwick_testseed::properties::*;
 
 use super::slate::compose_slate;
 use super::*;

@@ -23,7 +23,7 @@ mod temp_cluster;
 pub use args::{DevArgs, DevCommand, RunArgs};
 pub use error::DevError;
 pub use netns::Netns;
-pub use plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan};
+pub use plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan, create_missing_keys};
 pub use temp_cluster::TempCluster;
 
 use std::path::Path;

@@ -128,15 +128,7 @@ pub(super) fn prepare_cluster(
     args: &RunArgs,
 ) -> Result<ClusterPlan, DevError> {
     check_netns(&args.places)?;
-    DevTokenMinter::open(layout)?;
-    durable::create_dir(&layout.pki_dir())
-        .map_err(DevError::io_error("create", &layout.pki_dir()))?;
-    if !layout.cluster_key_file().exists() {
-        keys::create_cluster_secret(&layout.cluster_key_file())?;
-    }
-    for (domain, _, _) in DOMAINS {
-        create_domain(layout, domain)?;
-    }
+    create_missing_keys(layout)?;
     staff::write_owners(layout, args.policy_wait)?;
     packs::write_packs(layout)?;
     let mut domains = Vec::new();
@@ -173,6 +165,23 @@ pub(super) fn prepare_cluster(
         )?;
     }
     Ok(plan)
+}
+
+/// Creates the keys of the tokens, the cluster and each domain, unless they exist.
+///
+/// # Errors
+/// [`DevError`] if a key can't be made or written.
+pub fn create_missing_keys(layout: &StateLayout) -> Result<(), DevError> {
+    DevTokenMinter::open(layout)?;
+    durable::create_dir(&layout.pki_dir())
+        .map_err(DevError::io_error("create", &layout.pki_dir()))?;
+    if !layout.cluster_key_file().exists() {
+        keys::create_cluster_secret(&layout.cluster_key_file())?;
+    }
+    for (domain, _, _) in DOMAINS {
+        create_domain(layout, domain)?;
+    }
+    Ok(())
 }
 
 /// Checks that either all domains have a network namespace, or none. Loopback and namespaces can't reach each other.

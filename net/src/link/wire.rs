@@ -166,7 +166,7 @@ pub(crate) fn decode_failure(bytes: Bytes) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

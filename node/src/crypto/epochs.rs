@@ -153,13 +153,13 @@ impl KeyRing for KekRing {
 
 #[cfg(test)]
 mod tests {
-    use ring::rand::SystemRandom;
+    use bailiwick_testseed::SeededBytes;
 
     use super::*;
 
     fn ring_of(keys: &[(u32, u8)]) -> KekRing {
         let keys = keys.iter().map(|(epoch, byte)| (*epoch, SecretKey::new([*byte; 32]))).collect();
-        KekRing::new(&keys, Box::new(SystemRandom::new())).unwrap()
+        KekRing::new(&keys, Box::new(SeededBytes::next_stream())).unwrap()
     }
 
     fn place(key: &[u8]) -> SealContext {
@@ -169,7 +169,7 @@ mod tests {
     /// Unwraps with the ring of `keys` a data key that epoch 1 (key bytes 1) wrapped for alice, and checks the
     /// result.
     fn check(keys: &[(u32, u8)], person: &[u8], expected: &str) {
-        let data_key = DataKey::generate(&SystemRandom::new()).unwrap();
+        let data_key = DataKey::generate(&SeededBytes::next_stream()).unwrap();
         let wrapped = ring_of(&[(1, 1)]).wrap_key(&data_key, &place(b"alice")).unwrap();
         let found = match ring_of(keys).unwrap_key(&wrapped, &place(person)) {
             Ok(key) => format!(
@@ -193,8 +193,8 @@ mod tests {
     #[test]
     fn new_wrappings_are_made_under_the_highest_epoch() {
         let ring = ring_of(&[(3, 3), (1, 1)]);
-        let key = DataKey::generate(&SystemRandom::new()).unwrap();
+        let key = DataKey::generate(&SeededBytes::next_stream()).unwrap();
         assert_eq!(ring.wrap_key(&key, &place(b"alice")).unwrap().epoch, 3);
-        assert!(KekRing::new(&BTreeMap::new(), Box::new(SystemRandom::new())).is_none());
+        assert!(KekRing::new(&BTreeMap::new(), Box::new(SeededBytes::next_stream())).is_none());
     }
 }

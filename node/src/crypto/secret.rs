@@ -98,6 +98,14 @@ impl EntropySource for SystemRandom {
     }
 }
 
+#[cfg(test)]
+impl EntropySource for bailiwick_testseed::SeededBytes {
+    fn fill(&self, out: &mut [u8]) -> Result<(), SealError> {
+        self.fill_bytes(out);
+        Ok(())
+    }
+}
+
 impl EntropySource for Arc<dyn EntropySource> {
     fn fill(&self, out: &mut [u8]) -> Result<(), SealError> {
         (**self).fill(out)

@@ -226,7 +226,7 @@ fn decode_counter(value: &[u8]) -> Option<ItemCounter> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
     use prost::Message as _;
 
     use super::*;

@@ -10,8 +10,8 @@ use bailiwick_raft::store::machine::{
 };
 use bailiwick_raft::store::{DataDir, StateStore, StoreError, StoreOptions};
 use bailiwick_raft::types::{LogId, LogVersion};
+use bailiwick_testseed::SeededBytes;
 use bytes::Bytes;
-use ring::rand::SystemRandom;
 
 use super::{
     CommandBuilder, CommandOutcome, CommandRefusal, CountingPolicy, ItemPopularity, RowCipher,
@@ -26,13 +26,18 @@ pub(crate) const NOW: UnixMillis = UnixMillis(20_000 * 86_400_000);
 /// Creates a cipher of `group` from epochs, each given as its number and the byte that fills its key.
 pub(crate) fn cipher_with_epochs(group: &str, epochs: &[(u32, u8)]) -> Arc<RowCipher> {
     let keys = epochs.iter().map(|(epoch, byte)| (*epoch, SecretKey::new([*byte; 32]))).collect();
-    let ring = KekRing::new(&keys, Box::new(SystemRandom::new())).unwrap();
+    let ring = KekRing::new(&keys, Box::new(SeededBytes::next_stream())).unwrap();
     Arc::new(RowCipher::new(group.parse::<GroupId>().unwrap(), Arc::new(ring)).unwrap())
 }
 
 /// Creates a cipher of `group` with the epoch that all tests share.
 pub(crate) fn test_cipher(group: &str) -> Arc<RowCipher> {
     cipher_with_epochs(group, &[(1, 1)])
+}
+
+/// Creates a builder whose data keys and nonces follow from the seed.
+pub(crate) fn test_builder(cipher: Arc<RowCipher>) -> CommandBuilder {
+    CommandBuilder::with_entropy(cipher, Box::new(SeededBytes::next_stream()))
 }
 
 /// Returns the key of a user in the tests' domain.
@@ -86,7 +91,7 @@ impl UsersReplica {
         let store = StateStore::open(&data, StoreOptions::default()).unwrap();
         let popularity = Arc::new(ItemPopularity::default());
         Self {
-            builder: CommandBuilder::new(cipher.clone()),
+            builder: test_builder(cipher.clone()),
             machine: UsersMachine::new(cipher.clone(), popularity.clone()),
             group: store.open_group(cipher.group()).unwrap(),
             cipher,

@@ -91,14 +91,14 @@ impl fmt::Debug for SetHash {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 
     proptest! {
         #[test]
         fn the_order_of_rows_does_not_matter_and_removing_undoes_adding(
-            rows in proptest::collection::vec((".{0,6}", ".{0,6}"), 0..20), cut in 0_usize..20,
+            rows in prop::collection::vec((".{0,6}", ".{0,6}"), 0..20), cut in 0_usize..20,
         ) {
             let mut forth = SetHash::default();
             let mut back = SetHash::default();

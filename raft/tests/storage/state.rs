@@ -11,9 +11,9 @@ use bailiwick_raft::adapter::state_machine::GroupOpenError;
 use bailiwick_raft::store::StoreOptions;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::{Entry, LogId, Membership};
+use bailiwick_testseed::properties::*;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
-use proptest::prelude::*;
 
 use crate::support::state::{Node, command, copy, member, membership, send};
 
@@ -426,7 +426,7 @@ proptest! {
     /// Outcomes and hash depend neither on the batches nor on snapshots between them. The rows equal those of a map.
     #[test]
     fn replicas_that_apply_the_same_entries_are_alike(
-        lines in proptest::collection::vec(line(), 1..120), cut in 1_usize..50,
+        lines in prop::collection::vec(line(), 1..120), cut in 1_usize..50,
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let scratch = tempfile::tempdir().unwrap();

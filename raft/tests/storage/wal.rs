@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_raft::wal::{LogError, LogOptions, LogPosition, WriteAheadLog, WriterMode};
 use bailiwick_testkit::disk::{DiskCall, SimDisk};
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use crate::support::log::{DIR, GROUPS, ID, Model, Op, entry, heard, open, options, segment_path};
 
@@ -29,7 +29,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn the_log_does_what_a_map_does(ops in proptest::collection::vec(op(), 1..60)) {
+    fn the_log_does_what_a_map_does(ops in prop::collection::vec(op(), 1..60)) {
         let mut disk = SimDisk::default();
         let mut log = open(&disk).unwrap();
         let mut model = Model::default();
@@ -55,7 +55,7 @@ proptest! {
 
     #[test]
     fn what_was_acknowledged_is_found_after_a_power_cut(
-        ops in proptest::collection::vec(op(), 1..60), cut in 1_u64..150, seed in any::<u64>(),
+        ops in prop::collection::vec(op(), 1..60), cut in 1_u64..150, seed in any::<u64>(),
     ) {
         let disk = SimDisk::default();
         let log = open(&disk).unwrap();

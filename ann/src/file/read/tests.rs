@@ -1,4 +1,4 @@
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use super::*;
 use crate::columns::attributes::Attributes;

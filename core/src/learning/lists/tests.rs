@@ -1,7 +1,7 @@
 //! Tests that lists know what comes next, and tell of nobody.
 
-use proptest::collection::{btree_set, vec};
-use proptest::prelude::*;
+use bailiwick_testseed::properties::prop::collection::{btree_set, vec};
+use bailiwick_testseed::properties::*;
 
 use super::*;
 use crate::ids::UnixMillis;

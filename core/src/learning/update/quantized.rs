@@ -323,7 +323,7 @@ impl SimdKernel for DequantizeKernel<'_> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

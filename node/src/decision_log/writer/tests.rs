@@ -4,7 +4,7 @@ use std::time::{Instant, SystemTime};
 use bailiwick_core::limits;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::ExploredItem;
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use super::*;
 use crate::decision_log::{FORMAT, read_records};

@@ -67,7 +67,7 @@ impl BudgetTracker {
 mod tests {
     use bailiwick_core::learning::PrivacyBudget;
     use bailiwick_proto::store::PrivacySpent;
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

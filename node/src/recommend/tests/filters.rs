@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use proptest::collection::vec;
-use proptest::prelude::*;
-use proptest::sample::{select, subsequence};
+use bailiwick_testseed::properties::prop::collection::vec;
+use bailiwick_testseed::properties::prop::sample::{select, subsequence};
+use bailiwick_testseed::properties::*;
 use serde_json::{Value, json};
 
 use super::*;

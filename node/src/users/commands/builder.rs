@@ -21,7 +21,6 @@ use bailiwick_proto::store::{
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
-use ring::rand::SystemRandom;
 
 use super::anonymous_events::{event_marks, order_mark};
 use super::apply::{decode_command, parse_user_key};
@@ -120,12 +119,6 @@ impl fmt::Debug for CommandBuilder {
 }
 
 impl CommandBuilder {
-    /// Creates a builder that takes its randomness from the system.
-    #[must_use]
-    pub fn new(cipher: Arc<RowCipher>) -> Self {
-        Self::with_entropy(cipher, Box::new(SystemRandom::new()))
-    }
-
     /// Creates a builder that takes its randomness from `entropy`.
     #[must_use]
     pub fn with_entropy(cipher: Arc<RowCipher>, entropy: Box<dyn EntropySource>) -> Self {

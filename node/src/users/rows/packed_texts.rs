@@ -69,7 +69,7 @@ pub(super) fn steps_to_times(steps: &[i64]) -> impl Iterator<Item = i64> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 

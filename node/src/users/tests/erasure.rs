@@ -7,8 +7,8 @@ use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{ComplaintRow, TombstoneRow, UsersCommand, UsersRefusal};
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
+use bailiwick_testseed::properties::*;
 use bytes::Bytes;
-use proptest::prelude::*;
 use prost::Message as _;
 
 use crate::users::rows::schema::UsersRowKind;

@@ -5,8 +5,8 @@ use bailiwick_proto::store::UsersCommand;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_raft::store::error::StoreError;
 use bailiwick_raft::types::LogVersion;
+use bailiwick_testseed::SeededBytes;
 use prost::Message as _;
-use ring::rand::SystemRandom;
 
 use crate::users::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
 
@@ -18,7 +18,8 @@ fn build_unknown_sealed_change(group: &UsersReplica) -> Vec<u8> {
     let Some(Change::Person(change)) = &mut command.change else { panic!("{command:?}") };
     let key = group.cipher.unwrap_data_key(&user, change.key.as_ref().unwrap()).unwrap();
     let context = group.cipher.body_context(&user);
-    change.body = Some(key.seal_body(&SystemRandom::new(), &context, &[15 << 3 | 2, 0]).unwrap());
+    change.body =
+        Some(key.seal_body(&SeededBytes::next_stream(), &context, &[15 << 3 | 2, 0]).unwrap());
     command.encode_to_vec()
 }
 

@@ -13,7 +13,7 @@ use prost::Message as _;
 
 use super::rows::schema::UsersRowKind;
 use super::testing::{
-    NOW, UsersReplica, cipher_with_epochs, test_event, test_user_key, unpin_bytes,
+    NOW, UsersReplica, cipher_with_epochs, test_builder, test_event, test_user_key, unpin_bytes,
 };
 use super::*;
 use crate::crypto::SealError;
@@ -270,7 +270,7 @@ fn another_persons_row_does_not_open() {
 fn a_command_for_another_group_or_person_is_refused() {
     let mut replica = UsersReplica::new();
     let reader = replica.reader();
-    let other = CommandBuilder::new(cipher_with_epochs("users-eu-1", &[(1, 1)]));
+    let other = test_builder(cipher_with_epochs("users-eu-1", &[(1, 1)]));
     let events = [test_event("1", "318", "like")];
     let astray = other
         .record_linked_events(
@@ -469,7 +469,7 @@ fn a_vault_is_for_people() {
     let ring = Arc::new(
         crate::crypto::KekRing::new(
             &[(1, crate::crypto::SecretKey::new([1; 32]))].into(),
-            Box::new(ring::rand::SystemRandom::new()),
+            Box::new(bailiwick_testseed::SeededBytes::next_stream()),
         )
         .unwrap(),
     );

@@ -1,6 +1,6 @@
 //! Properties that hold for any commands, in any order.
 
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use super::*;
 

@@ -17,7 +17,7 @@ use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig};
-use bailiwick_node::crypto::{SecretKey, keys};
+use bailiwick_node::crypto::{EntropySource, SealError, SecretKey, keys};
 use bailiwick_node::environment::{Clock, Environment, system_clock};
 use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
 use bailiwick_node::start::{
@@ -30,6 +30,7 @@ use bailiwick_proto::v1::person_server::Person as _;
 use bailiwick_proto::v1::recommendations_server::Recommendations as _;
 use bailiwick_proto::{edge, v1};
 use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
+use bailiwick_testseed::{SeededBytes, draw_key};
 use tonic::Request;
 
 const NODES: [(&str, &str); 4] =
@@ -44,6 +45,16 @@ const PACKS: [(&str, &str); 5] = [
 ];
 pub const ISSUER: &str = "test";
 const AUDIENCE: &str = "bailiwick";
+
+/// The randomness of one start of a node.
+struct SeededEntropy(SeededBytes);
+
+impl EntropySource for SeededEntropy {
+    fn fill(&self, out: &mut [u8]) -> Result<(), SealError> {
+        self.0.fill_bytes(out);
+        Ok(())
+    }
+}
 
 struct Running {
     body: NodeCore,
@@ -115,16 +126,18 @@ impl TestCluster {
         let root = tempfile::tempdir().unwrap();
         let at = root.path();
         let mut bundle = TrustBundle { cluster: "test".parse().unwrap(), domains: BTreeMap::new() };
-        for (number, (domain, _)) in (1..).zip(HOMES) {
+        for (domain, _) in HOMES {
             let folder = at.join("keys").join(domain);
             let receipt_key =
-                keys::create_with_receipt_seed(&folder, &SecretKey::new([number; 32])).unwrap();
-            // The row key chooses the items that training holds out, so a random one would change the models.
-            std::fs::write(folder.join("row.key"), [number; 32]).unwrap();
+                keys::create_with_receipt_seed(&folder, &SecretKey::new(draw_key())).unwrap();
+            for file in ["row.key", "epoch-1.key"] {
+                std::fs::write(folder.join(file), draw_key()).unwrap();
+            }
             let trust = DomainTrust { ca: Vec::new(), receipt_key };
             bundle.domains.insert(domain.parse::<DomainId>().unwrap(), trust);
         }
         keys::create_cluster_secret(&at.join("cluster.key")).unwrap();
+        std::fs::write(at.join("cluster.key"), draw_key()).unwrap();
         std::fs::create_dir(at.join("policies")).unwrap();
         for (pack, text) in PACKS {
             let text = [text, if pack == "EU" { addition } else { "" }].concat();
@@ -235,7 +248,11 @@ impl TestCluster {
             verifier: TokenVerifier::open(self.tokens.clone()).unwrap(),
             transport: Arc::new(transport),
             addresses,
-            environment: Environment { clock: self.clock(), ..Environment::from_system() },
+            environment: Environment {
+                clock: self.clock(),
+                entropy: Arc::new(SeededEntropy(SeededBytes::next_stream())),
+                ..Environment::from_system()
+            },
         };
         let body = NodeCore::open(parts, tasks.child("node")).await.unwrap();
         self.nodes.insert(name, Running { body, tasks: tasks.clone() });

@@ -1,6 +1,6 @@
 //! Tests of the contrastive loss: its gradient, the largest change by one user, and sums over domains.
 
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use crate::learning::math::matmul::{PackedLhs, PackedRhs};
 use crate::learning::*;

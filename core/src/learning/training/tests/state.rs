@@ -1,6 +1,6 @@
 //! Tests of saved and resumed trainings. They continue as if nothing had interrupted them.
 
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use crate::learning::*;
 

@@ -1,6 +1,6 @@
 //! Tests of training with noise: the largest change by one user, and how much is still learned.
 
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 
 use crate::learning::*;
 use crate::math::{dot, l2_norm};

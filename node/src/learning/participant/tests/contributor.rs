@@ -10,7 +10,7 @@ use bailiwick_core::learning::{
     sum_updates, train_model,
 };
 use bailiwick_core::pinned::{LocalDomain, Pinned};
-use proptest::prelude::*;
+use bailiwick_testseed::properties::*;
 use ring::rand::SystemRandom;
 
 use crate::learning::wire::{ModelAssembler, UpdateAssembler, model_to_chunks, update_to_chunks};
