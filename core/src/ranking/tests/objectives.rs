@@ -235,24 +235,58 @@ proptest! {
     fn no_creator_takes_more_than_a_share_while_there_are_others(
         looks in looks(),
         limit in 1_usize..25,
-        share in 0.0_f64..1.0,
+        millionths in share_millionths(),
         freshness in prop_oneof![Just(0.0), 0.0_f64..1.0],
     ) {
-        let catalog = Few::plain(40).looking(&looks);
-        let wish = weighing(0.0, freshness).with_creator_share_max(ratio(share));
-        let ranked = falling(&catalog);
-        let slate = compose_slate(
-            &catalog, &ranked, limit, &SlateConstraints::default(), &aims(&catalog, &[], wish),
-        );
-        let creator = |row: RowId| catalog.items[row as usize].0.creator.clone();
-        let most = ((limit as f64 * share + 1e-4).floor() as usize).max(1);
-        let rows = shown(&slate);
-        let items = |name: &str| rows.iter().filter(|r| creator(**r).as_deref() == Some(name)).count();
-        let above = CREATORS.iter().any(|name| items(name) > most);
-        let left = (0..40).filter(|row| !rows.contains(row));
-        let others = left.filter(|row| creator(*row).is_none_or(|name| items(&name) < most)).count();
-        prop_assert!(!above || others == 0, "{others} others are left: {rows:?}");
+        check_creator_share(&looks, limit, millionths, freshness);
     }
+}
+
+/// Draws a share. Half of them are within a few millionths of a whole number of items, for some size of slate.
+fn share_millionths() -> impl Strategy<Value = usize> {
+    let near_a_step = (1_usize..25, 0_usize..24, 0_usize..7).prop_map(|(limit, items, shift)| {
+        (items % limit * 1_000_000 / limit + shift).saturating_sub(3)
+    });
+    prop_oneof![0_usize..1_000_000, near_a_step]
+}
+
+/// Checks that a creator is above the share only if no other item could take the place. Returns each creator's items.
+fn check_creator_share(
+    looks: &[Look],
+    limit: usize,
+    millionths: usize,
+    freshness: f64,
+) -> [usize; 4] {
+    let catalog = Few::plain(40).looking(looks);
+    let wish = weighing(0.0, freshness).with_creator_share_max(ratio(millionths as f64 / 1e6));
+    let (ranked, context) = (falling(&catalog), aims(&catalog, &[], wish));
+    let rows =
+        shown(&compose_slate(&catalog, &ranked, limit, &SlateConstraints::default(), &context));
+    let creator = |row: RowId| catalog.items[row as usize].0.creator.clone();
+    let most = (limit * millionths / 1_000_000).max(1);
+    let items = |name: &str| rows.iter().filter(|r| creator(**r).as_deref() == Some(name)).count();
+    let above = CREATORS.iter().any(|name| items(name) > most);
+    let left = (0..40).filter(|row| !rows.contains(row));
+    let others = left.filter(|row| creator(*row).is_none_or(|name| items(&name) < most)).count();
+    assert!(!above || others == 0, "{others} others are left: {rows:?}");
+    CREATORS.map(items)
+}
+
+/// This share of 22 items is 2.999986 items. So a creator with two has no room, and takes no place from the others.
+#[test]
+fn a_share_just_below_three_items_allows_two() {
+    let creators = [
+        0, 4, 0, 1, 1, 3, 4, 2, 3, 1, 2, 3, 1, 2, 0, 1, 1, 0, 2, 0, 0, 4, 4, 2, 1, 2, 2, 0, 3, 4,
+        0, 0, 2, 2, 1, 2, 1, 0, 1, 0,
+    ];
+    let ages = [
+        96, 35, 95, 43, 62, 32, 58, 54, 60, 66, 1, 50, 93, 18, 78, 19, 67, 81, 91, 5, 5, 40, 83,
+        33, 65, 94, 40, 45, 6, 94, 91, 55, 98, 39, 63, 56, 80, 99, 34, 16,
+    ];
+    let looks =
+        Vec::from_iter(creators.into_iter().zip(ages).map(|(creator, days)| (0, creator, days)));
+    let items = check_creator_share(&looks, 22, 136_363, 0.513_904);
+    assert!(items.contains(&2) && items.iter().any(|count| *count > 3), "{items:?}");
 }
 
 /// Nine of ten of the best items are art. A user who took as much chess as art gets as much of both.
