@@ -75,17 +75,32 @@ fn a_converted_user_reads_and_counts_as_before() {
     );
 }
 
-#[test]
-fn many_events_expire_in_bounded_steps_and_the_profile_outlives_them() {
+/// Expires the older half of a year's events, and checks what is left. Returns the number of commands.
+fn expire_half_a_year(count: i64) -> usize {
     let mut replica = UsersReplica::new();
-    record_a_year(&mut replica, "anna", 7200);
+    record_a_year(&mut replica, "anna", count);
     let profile = replica.read_user("anna").unwrap().profile;
+    let buckets = kinds(&replica).into_iter().filter(|kind| *kind == UsersRowKind::Bucket).count();
     let limits = RetentionLimits { events_before_ms: days_ago(179).0, ..KEEP_ALL };
-    assert!(expire(&mut replica, &["anna"], limits) > 1);
+    let commands = expire(&mut replica, &["anna"], limits);
+    assert_eq!(commands, buckets.div_ceil(64), "{buckets} buckets");
     let kept = replica.read_events("anna");
-    assert_eq!((kept.len(), kept[0].at), (3600, days_ago(179)));
+    assert_eq!((kept.len() as i64, kept[0].at), (count / 2, days_ago(179)));
     assert_eq!(replica.read_user("anna").unwrap().profile, profile);
     assert_eq!(expire(&mut replica, &["anna"], limits), 1);
+    commands
+}
+
+/// A command reads 64 buckets of at most 2 KiB. These events take over 160 KiB, however the data key spreads them.
+#[test]
+fn many_events_expire_in_bounded_steps_and_the_profile_outlives_them() {
+    assert!(expire_half_a_year(14_400) > 1);
+}
+
+/// These events fill 64 buckets or a few more, depending on the data key.
+#[test]
+fn events_at_the_bound_of_one_step_expire_without_an_empty_step() {
+    expire_half_a_year(7200);
 }
 
 #[test]
