@@ -112,9 +112,10 @@ async fn staff_change_the_law_by_command_line() {
     let desk = StaffDesk { cluster, folder };
     desk.assert_says("key list", 0, "cleo");
     catalog::load(&desk.cluster).await;
-    desk.user().set_consent(json!({"consent": "granted"})).await;
-    // A node may answer by a consent that is one second old.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let consent = desk.user().set_consent(json!({"consent": "granted"})).await;
+    desk.cluster
+        .await_revision(&desk.cluster.node_names_in("eu"), &consent.revision.unwrap())
+        .await;
     desk.assert_variant("profile_std").await;
     tighten(&desk).await;
     loosen_and_withdraw(&desk).await;

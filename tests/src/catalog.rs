@@ -92,15 +92,7 @@ pub async fn load(cluster: &Cluster) {
 pub async fn add_items(cluster: &Cluster, items: &[v1::Item]) {
     let answer = cluster.operator_client("eu").put_items(items).await.unwrap();
     assert_eq!(answer.errors, [], "every item of the test catalog is valid");
-    let written = answer.revision.as_ref().and_then(|it| it.split(':').nth(1)?.parse::<u64>().ok());
-    for node in cluster.node_names() {
-        eventually("the node has the items", Duration::from_secs(60), || async {
-            let metrics = cluster.fetch_metrics(&node).await.ok_or("no metrics")?;
-            let applied = metrics.group_value("raft_applied_log_index", "catalog-0");
-            if applied >= written { Ok(()) } else { Err(format!("{node} is at {applied:?}")) }
-        })
-        .await;
-    }
+    cluster.await_revision(&cluster.node_names(), answer.revision.as_ref().unwrap()).await;
     for domain in ["eu", "us", "in"] {
         let client = cluster.anonymous_client(domain);
         let request = v1::RecommendRequest {

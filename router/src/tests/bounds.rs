@@ -4,7 +4,7 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::tests::fake_node::{Script, rig, rig_with};
+use crate::tests::fake_node::{PATIENCE, Script, rig, rig_with};
 
 pub(super) async fn raw(address: std::net::SocketAddr, head: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -27,7 +27,7 @@ pub(super) async fn head(stream: &mut TcpStream) -> String {
             found.push(stream.read_u8().await.unwrap());
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), read).await.unwrap();
+    tokio::time::timeout(PATIENCE, read).await.unwrap();
     String::from_utf8(found).unwrap()
 }
 
@@ -99,14 +99,14 @@ async fn slow_heads_and_bodies_are_given_up() {
     }
     let head = "POST /v1/recommendations HTTP/1.1\nhost: x\ncontent-length: 10\n\n{";
     let mut stream = raw(address, head).await;
-    let found = reply(&mut stream, Duration::from_millis(600)).await;
+    let found = reply(&mut stream, wait).await;
     assert!(found.starts_with("HTTP/1.1 408"), "{found}");
     let token = rig.token("EU-DE", "items:write");
     let request = format!(
         "PUT /v1/items HTTP/1.1\nhost: x\nauthorization: Bearer {token}\ncontent-length: 99\n\n{{"
     );
     let mut stream = raw(address, &request).await;
-    let found = reply(&mut stream, Duration::from_millis(600)).await;
+    let found = reply(&mut stream, wait).await;
     assert!(found.starts_with("HTTP/1.1 408"), "{found}");
     rig.end().await;
 }
@@ -114,18 +114,25 @@ async fn slow_heads_and_bodies_are_given_up() {
 #[tokio::test]
 async fn more_than_can_be_borne_is_shed_at_once() {
     let rig = rig_with("eu", "EU-DE", |routing| routing.limits.concurrency_max = 2).await;
-    rig.nodes.values().for_each(|node| node.set(Script::Slow(Duration::from_millis(400))));
+    let hold = rig.hold_answers().await;
     let ask = || rig.send("POST", "/v1/recommendations", &[], "");
-    let (first, second, third) = tokio::join!(ask(), ask(), async {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        let began = Instant::now();
-        (ask().await, began.elapsed())
+    let (first, second, fastest) = tokio::join!(ask(), ask(), async {
+        rig.until(|rig| rig.seen("recommend").len() == 2).await;
+        // A busy machine delays some refusals. A queue would delay all.
+        let mut fastest = Duration::MAX;
+        for _ in 0..10 {
+            let began = Instant::now();
+            let (status, headers, found) = ask().await;
+            fastest = fastest.min(began.elapsed());
+            assert_eq!((status, &found["error"]["kind"]), (429, &json!("overloaded")));
+            assert_eq!(found["error"]["retry_after_ms"], 500);
+            assert!(headers.contains_key("retry-after"));
+        }
+        drop(hold);
+        fastest
     });
     assert_eq!((first.0, second.0), (200, 200));
-    let ((status, headers, found), took) = third;
-    assert_eq!((status, &found["error"]["kind"]), (429, &json!("overloaded")));
-    assert_eq!(found["error"]["retry_after_ms"], 500);
-    assert!(headers.contains_key("retry-after") && took < Duration::from_millis(100), "{took:?}");
+    assert!(fastest < Duration::from_millis(100), "{fastest:?}");
     rig.end().await;
 }
 
@@ -153,12 +160,20 @@ async fn a_refusal_before_the_route_reads_and_counts_like_one_of_the_route() {
 #[tokio::test]
 async fn a_stop_answers_what_is_under_way() {
     let rig = rig("eu", "EU-DE").await;
-    rig.nodes.values().for_each(|node| node.set(Script::Slow(Duration::from_millis(200))));
+    let hold = rig.hold_answers().await;
     let request = rig.http.post(rig.url("/v1/recommendations")).send();
     let address = rig.router.public_address();
-    let stop = async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        rig.router.stop(Duration::from_secs(5)).await
+    let release_when_closed = async {
+        let began = Instant::now();
+        while TcpStream::connect(address).await.is_ok() {
+            assert!(began.elapsed() < PATIENCE, "the port stays open");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        drop(hold);
+    };
+    let stop = async move {
+        rig.until(|rig| !rig.seen("recommend").is_empty()).await;
+        tokio::join!(rig.router.stop(PATIENCE), release_when_closed).0
     };
     let (answer, late) = tokio::join!(request, stop);
     assert_eq!(answer.unwrap().status(), 200);
@@ -180,10 +195,12 @@ async fn an_impatient_client_marks_no_node_down() {
 
 #[tokio::test]
 async fn a_slow_body_does_not_use_up_the_time_of_the_nodes() {
-    let rig = rig("eu", "EU-DE").await;
+    let timeout = Duration::from_secs(2);
+    let rig = rig_with("eu", "EU-DE", |routing| routing.limits.request_timeout = timeout).await;
     let begun = "POST /v1/recommendations HTTP/1.1\nhost: x\ncontent-length: 2\n\n{";
     let mut stream = raw(rig.router.public_address(), begun).await;
-    tokio::time::sleep(rig.router.state.config.limits.request_timeout * 11 / 10).await;
+    rig.until(|rig| rig.router.state.metrics.in_flight.get() == 1).await;
+    tokio::time::sleep(timeout * 11 / 10).await;
     stream.write_all(b"}").await.unwrap();
     let found = head(&mut stream).await;
     assert!(found.starts_with("HTTP/1.1 200"), "{found}");

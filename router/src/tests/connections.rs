@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::tests::bounds::{head, raw, reply};
-use crate::tests::fake_node::{rig, rig_with};
+use crate::tests::fake_node::{PATIENCE, rig, rig_with};
 
 const REQUEST: &str = "GET /v1/nothing HTTP/1.1\nhost: x\n\n";
 const LAST_REQUEST: &str = "GET /v1/nothing HTTP/1.1\nhost: x\nconnection: close\n\n";
@@ -22,18 +22,19 @@ async fn answer(stream: &mut TcpStream) -> String {
 async fn a_connection_may_rest_between_requests_but_not_for_ever() {
     let rig = rig_with("eu", "EU-DE", |routing| {
         routing.limits.header_timeout = Duration::from_millis(150);
-        routing.limits.idle_timeout = Duration::from_millis(900);
+        routing.limits.idle_timeout = Duration::from_secs(2);
     })
     .await;
     let mut stream = raw(rig.router.public_address(), REQUEST).await;
     assert!(answer(&mut stream).await.starts_with("HTTP/1.1 404"));
+    // The connection rests for longer than a first head may take.
     tokio::time::sleep(Duration::from_millis(400)).await;
     stream.write_all(REQUEST.replace('\n', "\r\n").as_bytes()).await.unwrap();
     assert!(answer(&mut stream).await.starts_with("HTTP/1.1 404"));
     // The head of a later request is never finished.
     stream.write_all(b"GET /v1").await.unwrap();
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(Duration::from_secs(6), stream.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "the connection is still open");
     rig.end().await;
 }
@@ -55,7 +56,7 @@ async fn one_address_can_not_take_all_connections_unless_it_is_a_proxy() {
         let mut third = TcpStream::connect(rig.router.public_address()).await.unwrap();
         // The router may have closed the connection before this is written.
         let _ = third.write_all(LAST_REQUEST.replace('\n', "\r\n").as_bytes()).await;
-        let found = reply(&mut third, Duration::from_secs(5)).await;
+        let found = reply(&mut third, PATIENCE).await;
         assert_eq!(found.lines().next().unwrap_or_default(), expected, "{proxies:?}");
         drop(open);
         rig.end().await;
@@ -77,7 +78,7 @@ async fn a_client_that_does_not_read_its_answer_loses_the_connection() {
         .unwrap();
     let response = slow.get(rig.url("/openapi.json")).send().await.unwrap();
     assert_eq!(response.status(), 200);
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    rig.until(|rig| rig.router.state.metrics.connections.get() == 0).await;
     assert!(response.bytes().await.is_err(), "the rest of the answer was kept");
     rig.end().await;
 }

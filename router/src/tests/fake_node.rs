@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use serde_json::Value;
 use tokio::net::TcpListener;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::server::ClientStreamingService;
 use tonic::service::Routes;
@@ -32,6 +33,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::*;
+
+/// The time limit of a wait that is not under test. A busy machine is slow, and only a broken router takes longer.
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The reaction of a node to every call.
 #[derive(Clone)]
@@ -64,6 +68,8 @@ pub(super) struct FakeNode {
     /// The number of calls that an old node did not know.
     unknown_calls: Arc<AtomicUsize>,
     topology: Arc<Mutex<edge::Topology>>,
+    /// The lock of [`Rig::hold_answers`]. All nodes share it.
+    gate: Arc<RwLock<()>>,
 }
 
 impl FakeNode {
@@ -134,6 +140,7 @@ impl FakeNode {
             _ => (0, Bytes::new()),
         };
         self.seen.lock().push(Seen { method: operation.name(), caller, items });
+        drop(self.gate.read().await);
         self.act().await?;
         Ok(answer)
     }
@@ -272,7 +279,7 @@ struct PlainTcp;
 impl NodeConnector for PlainTcp {
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
         let endpoint = Endpoint::try_from(format!("http://{}", node.address)).unwrap();
-        Ok(endpoint.tcp_nodelay(true).connect_timeout(Duration::from_millis(200)).connect_lazy())
+        Ok(endpoint.tcp_nodelay(true).connect_timeout(PATIENCE).connect_lazy())
     }
 }
 
@@ -313,7 +320,7 @@ pub(super) async fn rig_with(
         edge_urls: BTreeMap::new(),
         address_places: None,
         trusted_proxies: Vec::new(),
-        limits: RouterLimits::default(),
+        limits: RouterLimits { request_timeout: PATIENCE, ..RouterLimits::default() },
     };
     change(&mut routing);
     let local = || TcpListener::bind("127.0.0.1:0");
@@ -346,7 +353,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
         lease_ms: 3000,
         ..edge::Topology::default()
     }));
-    let mut nodes = BTreeMap::new();
+    let (mut nodes, gate) = (BTreeMap::new(), Arc::default());
     for (name, domain) in [("eu-1", "eu"), ("eu-2", "eu"), ("us-1", "us"), ("us-2", "us")] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let domain: DomainId = domain.parse().unwrap();
@@ -359,6 +366,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             is_old: Arc::default(),
             unknown_calls: Arc::default(),
             topology: Arc::clone(&topology),
+            gate: Arc::clone(&gate),
         };
         topology.lock().nodes.push(edge::TopologyNode {
             draining: false,
@@ -389,22 +397,20 @@ impl Rig {
     pub(super) async fn until(&self, done: impl Fn(&Self) -> bool) {
         let began = Instant::now();
         while !done(self) {
-            assert!(
-                began.elapsed() < Duration::from_secs(10),
-                "{:?}",
-                self.router.unready_reasons()
-            );
+            assert!(began.elapsed() < PATIENCE, "{:?}", self.router.unready_reasons());
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
+    /// Makes the nodes keep back their answers to public calls until the guard is dropped. Probes and leases go on.
+    pub(super) async fn hold_answers(&self) -> OwnedRwLockWriteGuard<()> {
+        Arc::clone(&self.nodes["eu-1"].gate).write_owned().await
+    }
+
     /// Waits until the router has noticed that a domain is down, or up again.
     pub(super) async fn until_up(&self, domain: &str, wanted: bool) {
-        let domain = domain.parse().unwrap();
-        self.until(|rig| {
-            rig.router.state.cluster_view.current().reachable_domains().contains(&domain) == wanted
-        })
-        .await;
+        let (domain, view) = (domain.parse().unwrap(), &self.router.state.cluster_view);
+        self.until(|_| view.current().reachable_domains().contains(&domain) == wanted).await;
     }
 
     pub(super) fn domain(&self, domain: &str) -> impl Iterator<Item = &FakeNode> {

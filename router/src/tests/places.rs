@@ -58,17 +58,18 @@ async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_aft
     let rig = rig("us", "US-NY").await;
     rig.domain("eu").for_each(|node| node.set(Script::Hang));
     let bearer = format!("Bearer {}", rig.token("EU-DE", "recommend"));
-    let headers = [("authorization", bearer.as_str()), ("x-request-timeout-ms", "400")];
+    let headers = [("authorization", bearer.as_str()), ("x-request-timeout-ms", "3000")];
     let began = Instant::now();
     let (status, _, found) = rig.send("POST", RECOMMEND.1, &headers, "{}").await;
     let took = began.elapsed();
     assert_eq!((status, &found["served_by"]["domain"]), (200, &json!("us")), "{found}");
-    assert!((190..350).contains(&took.as_millis()), "{took:?}");
+    assert!((1490..2600).contains(&took.as_millis()), "{took:?}");
     let call = rig.seen("recommend").pop().unwrap();
     assert!(call.0.starts_with("us") && call.1.caller.home_unreachable, "{call:?}");
 
     rig.until_up("eu", false).await;
-    let mut times = Vec::new();
+    let count_calls_home = || rig.domain("eu").map(|node| node.seen().len()).sum::<usize>();
+    let (calls_home, mut times) = (count_calls_home(), Vec::new());
     for _ in 0..50 {
         let began = Instant::now();
         let (status, _, _) = rig.send("POST", RECOMMEND.1, &headers, "{}").await;
@@ -76,9 +77,9 @@ async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_aft
         assert_eq!(status, 200);
     }
     times.sort();
-    // No request waits for a domain that is known to be down. The tail depends on the machine, so its bound is wider.
+    // No request calls a domain that is known to be down, or waits for it.
+    assert_eq!(count_calls_home(), calls_home);
     assert!(times[25] < Duration::from_millis(50), "{:?}", times[25]);
-    assert!(times[49] < Duration::from_millis(150), "{:?}", times[49]);
 
     // No data of that user is stored elsewhere. The app learns when to retry.
     let (status, headers, found) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
@@ -115,12 +116,13 @@ async fn one_lost_node_is_replaced_by_another_of_its_domain() {
 #[tokio::test]
 async fn a_write_is_never_sent_twice_while_its_outcome_is_unknown() {
     let rig = rig("eu", "EU-DE").await;
-    rig.domain("eu").for_each(|node| node.set(Script::Slow(Duration::from_millis(250))));
+    let hold = rig.hold_answers().await;
     let bearer = format!("Bearer {}", rig.token("EU-DE", "events"));
-    let headers = [("authorization", bearer.as_str()), ("x-request-timeout-ms", "100")];
+    let headers = [("authorization", bearer.as_str()), ("x-request-timeout-ms", "1500")];
     let (status, _, found) = rig.send("POST", EVENTS.1, &headers, EVENT).await;
     assert_eq!((status, &found["error"]["kind"]), (504, &json!("uncertain")), "{found}");
     assert_eq!(rig.seen("record_events").len(), 1);
+    drop(hold);
     rig.end().await;
 }
 
@@ -143,11 +145,11 @@ async fn without_a_lease_everything_is_strict_and_nobodys_data_is_touched() {
 async fn a_node_without_a_lease_does_not_keep_others_from_granting_one() {
     let rig = rig("eu", "EU-DE").await;
     rig.domain("eu").for_each(|node| node.set(Script::NoLease));
-    tokio::time::sleep(Duration::from_millis(600)).await;
+    let began = tokio::time::Instant::now();
     crate::upstream::lease::renew_lease(&rig.router.state).await;
     let view = rig.router.state.cluster_view.current();
-    let left = view.lease_left(tokio::time::Instant::now()).unwrap();
-    assert!(left > Duration::from_millis(2700), "{left:?} of 3 s are left");
+    let left = view.lease_left(began).unwrap();
+    assert!(left >= Duration::from_secs(3), "the lease is not a new one: {left:?}");
     rig.end().await;
 }
 
