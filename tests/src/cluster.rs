@@ -307,7 +307,10 @@ impl Cluster {
     /// If the revision names no group and index, or if a node stays behind it.
     pub async fn await_revision(&self, nodes: &[String], revision: &str) {
         let mut parts = revision.split(':');
-        let group = parts.next().unwrap();
+        let group = match parts.next().unwrap() {
+            "catalog" => "catalog-0",
+            group => group,
+        };
         let written: u64 = parts.next().unwrap().parse().unwrap();
         for node in nodes {
             eventually(revision, Duration::from_secs(60), || async {
