@@ -975,7 +975,7 @@ pub mod users_command {
         /// From log version 10 on.
         #[prost(message, tag = "8")]
         Expire(super::Expire),
-        /// This change and the next two exist from log version 11 on.
+        /// This change and the next two exist from log version 12 on.
         #[prost(message, tag = "9")]
         DeskCase(super::CaseChange),
         #[prost(message, tag = "10")]
@@ -1150,7 +1150,7 @@ pub struct Expire {
     /// For the ScanRow.
     #[prost(int64, tag = "6")]
     pub holds_until_ms: i64,
-    /// This field and the next exist from log version 11 on.
+    /// This field and the next exist from log version 12 on.
     #[prost(int64, tag = "7")]
     pub heads_before_ms: i64,
     /// True if the users have asked to start afresh. Their choices then stay.
@@ -1225,7 +1225,7 @@ pub struct ErasePerson {
     /// From log version 10 on: the days that the user's pack gives for an erasure.
     #[prost(uint32, tag = "9")]
     pub deadline_days: u32,
-    /// From log version 11 on: true if the proposer has found neither rows nor decisions of the user.
+    /// From log version 12 on: true if the proposer has found neither rows nor decisions of the user.
     #[prost(bool, tag = "10")]
     pub is_unknown: bool,
 }
@@ -1260,7 +1260,7 @@ pub mod person_body {
         /// From log version 11 on. It adds to the user's row.
         #[prost(message, tag = "5")]
         Merged(super::MergedRow),
-        /// From log version 11 on.
+        /// From log version 12 on.
         #[prost(message, tag = "6")]
         Complaint(super::ComplaintRow),
     }
@@ -1707,7 +1707,7 @@ pub struct ErasureRow {
     /// From log version 10 on: the days that the user's pack gives for an erasure.
     #[prost(uint32, tag = "9")]
     pub deadline_days: u32,
-    /// From log version 11 on: whether anything was stored.
+    /// From log version 12 on: whether anything was stored.
     #[prost(bool, optional, tag = "10")]
     pub found: ::core::option::Option<bool>,
     /// True if an earlier erasure of the same user has found something.

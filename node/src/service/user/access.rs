@@ -240,14 +240,14 @@ impl UserAccess {
         Err(Failure::new(ErrorKind::Overloaded, "this person is erased again and again"))
     }
 
-    /// Proposes an unsealed change of log version 11, and waits until this replica has applied it.
+    /// Proposes an unsealed change of log version 12, and waits until this replica has applied it.
     pub(in crate::service) async fn commit_plain(
         &self,
         shard: &UserShard,
         change: Change,
     ) -> Result<(u64, CommandOutcome), Failure> {
         shard.group.open().await?;
-        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        shard.group.require_log_version(LogVersion::TWELFTH)?;
         let build = || Ok(shard.builder.encode_command(change.clone(), self.context.now()));
         let (committed, outcome) = self.propose_with_retry(shard, build).await?;
         shard
