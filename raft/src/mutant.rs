@@ -64,11 +64,13 @@ pub enum Mutant {
     ReuseRaftId,
     /// The lease on a domain's law lasts longer than its staff wait.
     LongLease,
+    /// The catalog keeps the keys of domains under the prefix of its SKUs.
+    SharePrefix,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -99,6 +101,7 @@ impl Mutant {
         Self::ExpireEarly,
         Self::ReuseRaftId,
         Self::LongLease,
+        Self::SharePrefix,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -135,6 +138,7 @@ impl Mutant {
             Self::ExpireEarly => "expire-early",
             Self::ReuseRaftId => "reuse-raft-id",
             Self::LongLease => "long-lease",
+            Self::SharePrefix => "share-prefix",
         }
     }
 }

@@ -118,7 +118,7 @@ class Upgrade(unittest.TestCase):
         self.upgrade(self.nodes)
         load.finish()
         self.swap(routers, PROGRAM)
-        self.assertLess(max(self.log_versions()), 10)
+        self.assertLess(max(self.log_versions()), 12)
         self.assertIn(
             "until `bailiwick cluster finalize-upgrade`", self.operate("eu", "status").stdout
         )
@@ -135,7 +135,7 @@ class Upgrade(unittest.TestCase):
         for domain in ["eu", "us", "in"]:
             done = self.operate(domain, "finalize-upgrade")
             self.assertEqual(done.returncode, 0, done.stderr)
-        eventually(lambda: self.log_versions() == {12})
+        eventually(lambda: self.log_versions() == {13})
         again.finish()
         self.assertTrue(load.check_stored() and back.check_stored())
         eventually(self.check_replicas)
@@ -177,7 +177,7 @@ class Upgrade(unittest.TestCase):
                 self.wait_until_ready()
             for domain in ["eu", "us", "in"]:
                 eventually(lambda: self.operate(domain, *words).returncode == 0)  # noqa: B023
-            eventually(lambda: self.log_versions() == {12})
+            eventually(lambda: self.log_versions() == {13})
         load.finish(failures_allowed=math.inf)
         self.assertEqual(read_all(), before)
         eventually(self.check_replicas)

@@ -11,7 +11,7 @@ use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::snapshot::Snapshot;
-use bailiwick_raft::store::machine::CommandDecodeError;
+use bailiwick_raft::store::machine::{CommandDecodeError, KeyValue};
 use bailiwick_raft::types::{
     Entry, GroupMember, LogVersion, SnapshotMeta, TypeConfig, Vote, raft_id_to_node,
 };
@@ -22,11 +22,14 @@ use prost::Message as _;
 
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
 use super::sender::{KnownMember, check_sender};
-use crate::catalog::{check_catalog_proposal, decode_catalog_command};
+use crate::catalog::{check_catalog_proposal, decode_catalog_command, domain_keys};
 use crate::cluster::{RaftGroup, RaftGroups};
-use crate::control::{ControlState, SnapshotAudit, check_control_proposal, decode_control_command};
+use crate::control::{
+    ControlKey, ControlState, SnapshotAudit, check_control_proposal, decode_control_command,
+    domain_key_row,
+};
 use crate::environment::Clock;
-use crate::proofs::{KEY_ROW_PREFIX, RefusalCounters, RefusalKind};
+use crate::proofs::{DomainKeyRow, RefusalCounters, RefusalKind};
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -238,10 +241,7 @@ impl MessageGate {
     ) -> Result<&'a [u8], Failure> {
         let has_proofs = LogVersion::of_membership(meta.last_membership.membership())
             >= LogVersion::FOURTH
-            || !group
-                .reader()
-                .scan_prefix(KEY_ROW_PREFIX, None, 1)
-                .is_ok_and(|keys| keys.is_empty());
+            || has_domain_keys(group);
         if group.id().pinned_to().is_some() || !has_proofs {
             return Ok(header);
         }
@@ -286,14 +286,36 @@ impl MessageGate {
         }
         let mut audit = (*group.id() == GroupId::Control).then(|| SnapshotAudit::new(&own_ledger));
         group.state_machine().inspect_snapshot(snapshot, |row| -> AuditResult {
-            if let Some(domain) = row.key.strip_prefix(KEY_ROW_PREFIX) {
-                self.check_key(&String::from_utf8_lossy(domain), &row.value)?;
+            if let Some(domain) = find_key_domain(group.id(), row) {
+                self.check_key(domain, &row.value)?;
             } else if let Some(audit) = &mut audit {
                 audit.add_row(row)?.iter().try_for_each(|new| self.check_joining_key(new))?;
             }
             Ok(())
         })?;
         Ok(audit.map_or(Ok(()), SnapshotAudit::finish)?)
+    }
+}
+
+/// Returns whether a domain has ever proven a command to this replica of a wide group.
+fn has_domain_keys(group: &RaftGroup) -> bool {
+    let key_rows: &[DomainKeyRow] = match group.id() {
+        GroupId::Control => &[domain_key_row],
+        GroupId::Catalog(_) => &domain_keys::KEY_ROWS,
+        GroupId::Users { .. } => &[],
+    };
+    let is_empty = |prefix: &[u8]| {
+        group.reader().scan_prefix(prefix, None, 1).is_ok_and(|keys| keys.is_empty())
+    };
+    key_rows.iter().any(|key_row| !is_empty(&key_row("")))
+}
+
+/// Returns the domain whose key a row of a wide group holds.
+fn find_key_domain<'a>(group: &GroupId, row: &'a KeyValue) -> Option<&'a str> {
+    match (group, ControlKey::from_bytes(&row.key)) {
+        (GroupId::Catalog(_), _) => domain_keys::find_key_domain(row),
+        (GroupId::Control, Some(ControlKey::DomainKey(domain))) => Some(domain),
+        _ => None,
     }
 }
 

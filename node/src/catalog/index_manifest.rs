@@ -6,8 +6,9 @@ use bailiwick_proto::store::{CatalogNaming, GenerationManifest, NameGeneration};
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
+use super::key::CatalogKey;
 use super::machine::read_space;
-use super::rows::{FORMAT, GENERATION_KEY};
+use super::rows::FORMAT;
 
 const HASH_BYTES: usize = 32;
 /// The most bytes of a file that nodes are asked to fetch.
@@ -45,7 +46,7 @@ pub(super) fn publish_manifest(
             space.model, space.dimensions, own.model, own.dimensions
         ));
     }
-    let published = view.get(GENERATION_KEY);
+    let published = view.get(&CatalogKey::Generation.to_bytes());
     let published = published.and_then(|row| GenerationManifest::decode(row.as_ref()).ok());
     match published.filter(|published| published.log_index >= manifest.log_index) {
         Some(published) => Err(format!(
@@ -53,7 +54,7 @@ pub(super) fn publish_manifest(
             published.log_index, manifest.log_index
         )),
         None => view
-            .put(GENERATION_KEY, manifest.encode_to_vec())
+            .put(&CatalogKey::Generation.to_bytes(), manifest.encode_to_vec())
             .map_err(|refusal| refusal.to_string()),
     }
 }

@@ -16,8 +16,9 @@ use prost::Message as _;
 
 use super::RowBinding;
 use super::columns::ItemColumns;
+use super::key::CatalogKey;
 use super::recency::UploadTimes;
-use super::rows::{self, CatalogRowKind};
+use super::rows;
 use super::vector_mean::VectorSum;
 use crate::models::{ServedLists, ServedModel};
 
@@ -75,33 +76,32 @@ impl CatalogState {
     }
 
     pub(super) fn apply_row(&mut self, key: &[u8], value: Option<&Bytes>) {
-        match (CatalogRowKind::from_key(key), value) {
-            (Some(CatalogRowKind::Space), Some(value)) => {
+        match (CatalogKey::from_bytes(key), value) {
+            (Some(CatalogKey::Space), Some(value)) => {
                 SpaceRow::decode(value.clone())
                     .into_iter()
                     .for_each(|row| self.open_vector_space(row));
             }
-            (Some(CatalogRowKind::Generation), Some(value)) => {
+            (Some(CatalogKey::Generation), Some(value)) => {
                 self.published_generation =
                     GenerationManifest::decode(value.clone()).ok().map(Arc::new);
             }
-            (Some(CatalogRowKind::Generation), None) => self.published_generation = None,
-            (Some(CatalogRowKind::Item), Some(value)) => match ItemRow::decode(value.clone()) {
+            (Some(CatalogKey::Generation), None) => self.published_generation = None,
+            (Some(CatalogKey::Item(_)), Some(value)) => match ItemRow::decode(value.clone()) {
                 Ok(row) => self.put_item(row),
                 Err(error) => tracing::error!(%error, "an item row can't be read"),
             },
-            (Some(CatalogRowKind::Item), None) => {
-                if let Some(item) = rows::key_to_item(key) {
+            (Some(CatalogKey::Item(item)), None) => {
+                if let Ok(item) = ItemId::new(item) {
                     self.remove_item(&item);
                 }
             }
-            (Some(CatalogRowKind::NamedRow), value) => {
-                let name = String::from_utf8_lossy(key.get(1..).unwrap_or_default()).into_owned();
+            (Some(CatalogKey::NamedRow(name)), value) => {
                 let row =
                     value.and_then(|value| NamedRowRow::decode(value.clone()).ok()?.definition);
                 match row.and_then(|row| validate_row(&row).ok()) {
-                    Some(row) => self.named_rows.insert(name, row),
-                    None => self.named_rows.remove(&name),
+                    Some(row) => self.named_rows.insert(name.to_owned(), row),
+                    None => self.named_rows.remove(name),
                 };
             }
             _ => {}
@@ -304,7 +304,7 @@ fn hash_vector(vector: &[f32]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::rows::{SPACE_KEY, space_to_row};
+    use crate::catalog::rows::space_to_row;
     use bailiwick_ann::{Metric, VectorSpace};
 
     /// Parts of a place count for that place. Items that moved or were deleted no longer count. The count is
@@ -335,7 +335,10 @@ mod tests {
         let most = IndexOptions::default().unmerged_max;
         let mut state = CatalogState::default();
         let space = VectorSpace::new("default", 2, Metric::Cosine).unwrap();
-        state.apply_row(SPACE_KEY, Some(&space_to_row(&space).encode_to_vec().into()));
+        state.apply_row(
+            &CatalogKey::Space.to_bytes(),
+            Some(&space_to_row(&space).encode_to_vec().into()),
+        );
         let index = state.item_index.unwrap();
         let last = RowId::try_from(most + 5).unwrap();
         (0..last).for_each(|row| index.upsert(row, &[1.0, 0.5]).unwrap());

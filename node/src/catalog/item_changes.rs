@@ -7,19 +7,20 @@ use bailiwick_proto::store::{
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
+use super::key::CatalogKey;
 use super::machine::{put_space, read_dimensions};
-use super::rows::{FORMAT, drop_null_attributes, item_key, row_to_metadata, sku_key};
+use super::rows::{FORMAT, drop_null_attributes, row_to_metadata};
 use super::skus::is_in_stock;
 
 /// The refusal of a change whose item does not exist.
 pub const NO_SUCH_ITEM: &str = "there is no such item";
 
 fn read_item(id: &str, view: &StateView<'_>) -> Option<ItemRow> {
-    ItemRow::decode(view.get(&item_key(id))?).ok()
+    ItemRow::decode(view.get(&CatalogKey::Item(id).to_bytes())?).ok()
 }
 
 fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
-    SkuOwnerRow::decode(view.get(&sku_key(sku))?).ok().map(|row| row.item)
+    SkuOwnerRow::decode(view.get(&CatalogKey::SkuOwner(sku).to_bytes())?).ok().map(|row| row.item)
 }
 
 fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
@@ -66,7 +67,7 @@ fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), 
                     "skus has `{sku}`, which belongs to `{owner}`; delete it there first"
                 ));
             }
-            None if view.get(&item_key(sku)).is_some() => {
+            None if view.get(&CatalogKey::Item(sku).to_bytes()).is_some() => {
                 return Err(format!(
                     "skus has `{sku}`, which is an item of its own; delete that first"
                 ));
@@ -96,12 +97,14 @@ fn store_item(
     if dimensions == Some(None) && !item.vector.is_empty() {
         put_space(u32::try_from(item.vector.len()).unwrap_or_default(), view)?;
     }
-    view.put(&item_key(&item.item), item.encode_to_vec()).map_err(|refusal| refusal.to_string())?;
+    view.put(&CatalogKey::Item(&item.item).to_bytes(), item.encode_to_vec())
+        .map_err(|refusal| refusal.to_string())?;
     if has_new_skus {
-        old_skus.iter().for_each(|own| view.delete(&sku_key(&own.sku)));
+        old_skus.iter().for_each(|own| view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes()));
         let owner = SkuOwnerRow { format: FORMAT, item: item.item.clone() }.encode_to_vec();
         for own in &item.skus {
-            view.put(&sku_key(&own.sku), owner.clone()).map_err(|refusal| refusal.to_string())?;
+            view.put(&CatalogKey::SkuOwner(&own.sku).to_bytes(), owner.clone())
+                .map_err(|refusal| refusal.to_string())?;
         }
     }
     Ok(old.is_some_and(|old| has_lost_limit(old, item)))
@@ -257,10 +260,10 @@ pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOut
 
 /// Deletes an item with its SKUs, or one SKU. An item that loses its last SKU is hidden.
 pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome {
-    let is_deleted = if view.get(&item_key(id)).is_some() {
+    let is_deleted = if view.get(&CatalogKey::Item(id).to_bytes()).is_some() {
         let skus = read_item(id, view).unwrap_or_default().skus;
-        skus.iter().for_each(|own| view.delete(&sku_key(&own.sku)));
-        view.delete(&item_key(id));
+        skus.iter().for_each(|own| view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes()));
+        view.delete(&CatalogKey::Item(id).to_bytes());
         true
     } else {
         find_owner(id, view).and_then(|owner| read_item(&owner, view)).is_some_and(|old| {

@@ -14,7 +14,8 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::item_changes::{delete_item, hide_item, patch_items, put_items};
-use super::rows::{FORMAT, GENERATION_KEY, SPACE_KEY, named_row_key, space_to_row};
+use super::key::CatalogKey;
+use super::rows::{FORMAT, space_to_row};
 use crate::catalog::index_manifest;
 use crate::catalog::view::ItemCatalog;
 
@@ -40,7 +41,7 @@ fn refused_outcome(reason: &str) -> CatalogOutcome {
 
 /// Returns the vector space, once it is fixed.
 pub(super) fn read_space(view: &StateView<'_>) -> Option<SpaceRow> {
-    SpaceRow::decode(view.get(SPACE_KEY)?.as_ref()).ok()
+    SpaceRow::decode(view.get(&CatalogKey::Space.to_bytes())?.as_ref()).ok()
 }
 
 /// Returns the dimensions of the vector space. The first vector sets them.
@@ -52,7 +53,8 @@ pub(super) fn put_space(dimensions: u32, view: &mut StateView<'_>) -> Result<(),
     let dimensions = usize::try_from(dimensions).unwrap_or(usize::MAX);
     let space = VectorSpace { model: DEFAULT_MODEL.into(), dimensions, metric: Metric::Cosine };
     let space = space_to_row(&space);
-    view.put(SPACE_KEY, space.encode_to_vec()).map_err(|refusal| refusal.to_string())
+    view.put(&CatalogKey::Space.to_bytes(), space.encode_to_vec())
+        .map_err(|refusal| refusal.to_string())
 }
 
 /// Changes the vector space. The items' rows stay as they are, so the change can be taken back.
@@ -63,7 +65,7 @@ fn resize_vectors(dimensions: u32, view: &mut StateView<'_>) -> CatalogOutcome {
     if read_dimensions(view) == Some(dimensions) {
         return CatalogOutcome::default();
     }
-    view.delete(GENERATION_KEY);
+    view.delete(&CatalogKey::Generation.to_bytes());
     match put_space(dimensions, view) {
         Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
         Err(reason) => refused_outcome(&reason),
@@ -76,7 +78,7 @@ fn set_named_row(
     row: Option<&NamedRowRow>,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
-    let key = named_row_key(name);
+    let key = CatalogKey::NamedRow(name).to_bytes();
     let changed = match row.map(NamedRowRow::encode_to_vec) {
         Some(row) if row.len() > limits::VALUE_BYTES_MAX => {
             return refused_outcome(&format!(

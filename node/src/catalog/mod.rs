@@ -2,9 +2,11 @@
 
 mod binding;
 mod columns;
+pub(crate) mod domain_keys;
 mod index_manifest;
 mod inner;
 mod item_changes;
+mod key;
 mod machine;
 mod number_column;
 mod proof_check;

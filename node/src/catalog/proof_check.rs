@@ -9,6 +9,7 @@ use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine,
 use prost::Message as _;
 
 use super::CatalogMachine;
+use super::domain_keys::settle_key_rows;
 use crate::proofs::{RefusalCounters, RefusalKind, open_proven_command};
 
 /// Lets the catalog apply only commands with a proof.
@@ -20,7 +21,8 @@ pub struct ProofCheckingMachine {
 
 impl StateMachine for ProofCheckingMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
-        match open_proven_command(&self.group, at, command, view) {
+        let key_row = settle_key_rows(at.log_version, view);
+        match open_proven_command(&self.group, at, command, key_row, view) {
             Ok((command, _)) => self.catalog.apply(at, command, view),
             Err(why) => {
                 let entry = format!("entry {}", at.index);

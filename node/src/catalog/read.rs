@@ -2,13 +2,15 @@
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::BODY_BYTES_MAX;
-use bailiwick_proto::store::{ItemRow, NamedRowRow, SkuOwnerRow};
+use bailiwick_proto::store::{ItemRow, NamedRowRow};
 use bailiwick_proto::v1;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use prost::Message;
 
-use super::rows::{item_key, named_row_key, row_to_item, sku_key};
+use super::domain_keys::decode_sku_owner;
+use super::key::CatalogKey;
+use super::rows::row_to_item;
 
 const ITEMS_PER_PAGE_MAX: usize = 1000;
 
@@ -24,9 +26,11 @@ fn read_row<M: Message + Default>(
 /// # Errors
 /// A [`StoreError`] if the rows can't be read.
 pub fn read_item(reader: &StateReader, id: &ItemId) -> Result<Option<v1::Item>, StoreError> {
-    let owner = read_row::<SkuOwnerRow>(reader, &sku_key(id.as_str()))?;
-    let id = owner.as_ref().map_or(id.as_str(), |owner| &owner.item);
-    Ok(read_row(reader, &item_key(id))?.map(row_to_item))
+    let owner = reader
+        .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
+        .and_then(|row| decode_sku_owner(&row));
+    let id = owner.as_deref().unwrap_or(id.as_str());
+    Ok(read_row(reader, &CatalogKey::Item(id).to_bytes())?.map(row_to_item))
 }
 
 /// Reads the next items in the order of their ids, without their vectors.
@@ -34,7 +38,11 @@ pub(crate) fn list_items(
     reader: &StateReader,
     after: &str,
 ) -> Result<v1::ListItemsResponse, StoreError> {
-    let rows = reader.scan_prefix(&item_key(""), Some(&item_key(after)), ITEMS_PER_PAGE_MAX)?;
+    let rows = reader.scan_prefix(
+        &CatalogKey::Item("").to_bytes(),
+        Some(&CatalogKey::Item(after).to_bytes()),
+        ITEMS_PER_PAGE_MAX,
+    )?;
     let (mut items, mut bytes) = (Vec::new(), 0);
     for row in rows.iter().filter_map(|row| ItemRow::decode(row.value.clone()).ok()) {
         let item = v1::Item { vector: Vec::new(), ..row_to_item(row) };
@@ -53,10 +61,11 @@ pub(crate) fn read_named_row(
     reader: &StateReader,
     name: &str,
 ) -> Result<Option<v1::Row>, StoreError> {
-    Ok(read_row::<NamedRowRow>(reader, &named_row_key(name))?.and_then(|row| row.definition))
+    Ok(read_row::<NamedRowRow>(reader, &CatalogKey::NamedRow(name).to_bytes())?
+        .and_then(|row| row.definition))
 }
 
 pub(crate) fn list_named_rows(reader: &StateReader) -> Result<Vec<v1::Row>, StoreError> {
-    let rows = reader.scan_prefix(&named_row_key(""), None, usize::MAX)?;
+    let rows = reader.scan_prefix(&CatalogKey::NamedRow("").to_bytes(), None, usize::MAX)?;
     Ok(rows.into_iter().filter_map(|row| NamedRowRow::decode(row.value).ok()?.definition).collect())
 }

@@ -15,52 +15,6 @@ pub const FORMAT: u32 = 1;
 /// The metric of the vector space. Scores are cosines.
 const METRIC: &str = "cosine";
 
-/// The kinds of row, identified by the first byte of the key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CatalogRowKind {
-    /// `i` + item id -> [`ItemRow`]
-    Item,
-    /// `s` -> the vector space
-    Space,
-    /// `g` -> the latest generation of the index
-    Generation,
-    /// `k` + SKU -> the item that it belongs to
-    SkuOwner,
-    /// `r` + name -> a row of recommendations that the operator has defined
-    NamedRow,
-}
-
-impl CatalogRowKind {
-    pub(super) fn from_key(key: &[u8]) -> Option<Self> {
-        match key.first() {
-            Some(b'i') => Some(Self::Item),
-            Some(b's') => Some(Self::Space),
-            Some(b'g') => Some(Self::Generation),
-            Some(b'k') => Some(Self::SkuOwner),
-            Some(b'r') => Some(Self::NamedRow),
-            _ => None,
-        }
-    }
-}
-
-/// Returns the key of an item's row.
-pub(super) fn item_key(item: &str) -> Vec<u8> {
-    [b"i", item.as_bytes()].concat()
-}
-
-pub(super) fn sku_key(sku: &str) -> Vec<u8> {
-    [b"k", sku.as_bytes()].concat()
-}
-
-pub(super) fn named_row_key(name: &str) -> Vec<u8> {
-    [b"r", name.as_bytes()].concat()
-}
-
-/// The key of the vector space's row.
-pub(super) const SPACE_KEY: &[u8] = b"s";
-/// The key of the generation's row.
-pub(super) const GENERATION_KEY: &[u8] = b"g";
-
 /// Returns the row of a vector space.
 #[must_use]
 pub fn space_to_row(space: &VectorSpace) -> SpaceRow {
@@ -75,12 +29,6 @@ pub fn space_to_row(space: &VectorSpace) -> SpaceRow {
 pub(super) fn row_to_space(row: SpaceRow) -> Result<VectorSpace, AnnError> {
     let dimensions = usize::try_from(row.dimensions).unwrap_or(usize::MAX);
     VectorSpace::new(row.model, dimensions, Metric::Cosine)
-}
-
-/// Returns the item of an item row's key.
-pub(super) fn key_to_item(key: &[u8]) -> Option<ItemId> {
-    let text = std::str::from_utf8(key.get(1..)?).ok()?;
-    ItemId::new(text).ok()
 }
 
 /// A row has 0 for a time that is absent. So it holds the first moment of 1970 as the next millisecond.

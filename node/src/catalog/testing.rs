@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::ranking::{ItemLookup as _, RowId};
+use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_proto::store::catalog_command::Change as Command;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PatchItems, PutItems};
 use bailiwick_proto::v1;
@@ -16,12 +17,18 @@ use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogId, LogVersion};
 use prost::Message as _;
 
-use super::{CatalogMachine, FORMAT, ItemCatalog, patch_to_command, record_to_row};
+use super::{
+    CatalogMachine, FORMAT, ItemCatalog, ProofCheckingMachine, patch_to_command, record_to_row,
+};
 
 pub(crate) struct CatalogReplica {
     pub(crate) catalog: Arc<ItemCatalog>,
-    machine: CatalogMachine,
-    group: GroupStore,
+    machine: ProofCheckingMachine,
+    pub(super) group: GroupStore,
+    /// The version of the replica's log.
+    pub(super) log_version: LogVersion,
+    /// The domain that signs the commands.
+    pub(super) signer: DomainSigner,
     index: u64,
     _dir: tempfile::TempDir,
 }
@@ -29,6 +36,11 @@ pub(crate) struct CatalogReplica {
 /// Returns an item with a vector.
 pub(crate) fn test_item(id: &str, vector: &[f32]) -> v1::Item {
     v1::Item { item: id.into(), title: id.into(), vector: vector.to_vec(), ..v1::Item::default() }
+}
+
+/// Returns the signer of a domain. `key_byte` fills the seed of its key.
+pub(super) fn test_signer(domain: &str, key_byte: u8) -> DomainSigner {
+    DomainSigner::new(domain.parse().unwrap(), SigningKey::from_seed(&[key_byte; 32]))
 }
 
 /// Returns the reader of a group whose rows can't be read any more.
@@ -51,8 +63,13 @@ impl CatalogReplica {
         let store = StateStore::open(&data, StoreOptions::default()).unwrap();
         let group = store.open_group(&"catalog-0".parse().unwrap()).unwrap();
         let catalog = Arc::new(ItemCatalog::default());
-        let machine = CatalogMachine::new(Arc::clone(&catalog));
-        Self { catalog, machine, group, index: 0, _dir: dir }
+        let machine = ProofCheckingMachine {
+            group: group.id().clone(),
+            catalog: CatalogMachine::new(Arc::clone(&catalog)),
+            refusals: Arc::default(),
+        };
+        let (log_version, signer) = (LogVersion::NEWEST, test_signer("eu", 1));
+        Self { catalog, machine, group, log_version, signer, index: 0, _dir: dir }
     }
 
     /// Applies a change as the next entry of the log.
@@ -63,12 +80,13 @@ impl CatalogReplica {
             at_ms: self.index.cast_signed(),
             change: Some(change),
         };
-        let at = CommandPosition { index: self.index, term: 1, log_version: LogVersion::NEWEST };
+        let at = CommandPosition { index: self.index, term: 1, log_version: self.log_version };
+        let command = self.signer.add_proof(self.group.id(), command.encode_to_vec(), "a test");
         let mut outcome = Vec::new();
         let changes = self
             .group
             .apply(|view| {
-                outcome = self.machine.apply(at, &command.encode_to_vec(), view);
+                outcome = self.machine.apply(at, &command, view);
                 let last_applied = Some(LogId::new_term_index(1, at.index));
                 AppliedUpdate { last_applied, membership: None }
             })

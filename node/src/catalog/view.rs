@@ -18,8 +18,9 @@ use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
 
 use super::inner::{CatalogState, date_row};
+use super::key::CatalogKey;
 use super::recency::date_for_recency;
-use super::rows::{self, GENERATION_KEY, SPACE_KEY};
+use super::rows;
 use super::{AttributeCounts, PassingRows, RowBinding};
 use crate::models::{ServedLists, ServedModel};
 
@@ -97,11 +98,12 @@ impl ItemCatalog {
 
     pub(super) fn apply_changes(&self, changed: &[(Bytes, Option<Bytes>)], applied: u64) {
         let mut state = self.state.write();
+        let space_key = CatalogKey::Space.to_bytes();
         // The vector space must exist before vectors are added to it.
-        for (key, value) in changed.iter().filter(|(key, _)| key.as_ref() == SPACE_KEY) {
+        for (key, value) in changed.iter().filter(|(key, _)| *key == space_key) {
             state.apply_row(key, value.as_ref());
         }
-        for (key, value) in changed.iter().filter(|(key, _)| key.as_ref() != SPACE_KEY) {
+        for (key, value) in changed.iter().filter(|(key, _)| *key != space_key) {
             state.apply_row(key, value.as_ref());
         }
         state.applied_index = applied;
@@ -110,15 +112,16 @@ impl ItemCatalog {
     /// Reads the catalog again from the group's rows. After an error, the catalog is as before.
     pub(super) fn reload(&self, reader: &StateReader, applied: u64) -> Result<(), StoreError> {
         let mut fresh = CatalogState::default();
-        for key in [SPACE_KEY, GENERATION_KEY] {
-            if let Some(value) = reader.get(key)? {
-                fresh.apply_row(key, Some(&value));
-            }
-        }
-        for prefix in [b"i", b"r"] {
+        let kinds = [
+            CatalogKey::Space,
+            CatalogKey::Generation,
+            CatalogKey::Item(""),
+            CatalogKey::NamedRow(""),
+        ];
+        for prefix in kinds.map(CatalogKey::to_bytes) {
             let mut after: Option<Bytes> = None;
             loop {
-                let page = reader.scan_prefix(prefix, after.as_deref(), ROWS_PER_PAGE)?;
+                let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
                 let Some(last) = page.last() else { break };
                 after = Some(last.key.clone());
                 page.iter().for_each(|row| fresh.apply_row(&row.key, Some(&row.value)));

@@ -22,6 +22,7 @@ use bailiwick_raft::types::LogVersion;
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use super::key::{ControlKey, domain_key_row};
 use super::proposal::find_later_version;
 use super::state::ControlState;
 use super::unsigned::{self, WrittenRow};
@@ -30,47 +31,6 @@ use crate::proofs::{RefusalCounters, RefusalKind, open_proven_command};
 
 /// The version of the control group's commands and rows.
 pub const FORMAT: u32 = 1;
-
-/// The kinds of row, identified by the first byte of the key. `k` is for the keys of proofs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ControlKey<'a> {
-    /// `p` + pack + 0 + version
-    Pack(&'a str, u32),
-    /// `n` + node name
-    Node(&'a str),
-    /// `d` + domain
-    Domain(&'a str),
-    /// `s` + position: an entry of the ledger. After the first one, the three kinds above no longer change.
-    Entry(u64),
-    /// `v`
-    ClusterVersion,
-    /// `l`: the latest training run
-    Learning,
-    /// `m`: the models that training produced
-    Models,
-    /// `e`: the privacy budget that training has spent
-    Privacy,
-    /// `t` + domain: its run, models and privacy budget. From log version 5 on, the three kinds above no longer change.
-    DomainLearning(&'a str),
-}
-
-impl ControlKey<'_> {
-    pub(super) fn to_bytes(self) -> Vec<u8> {
-        match self {
-            Self::Pack(pack, version) => {
-                [b"p", pack.as_bytes(), b"\0", &version.to_be_bytes()].concat()
-            }
-            Self::Node(name) => [b"n", name.as_bytes()].concat(),
-            Self::Domain(domain) => [b"d", domain.as_bytes()].concat(),
-            Self::Entry(position) => [b"s".as_slice(), &position.to_be_bytes()].concat(),
-            Self::ClusterVersion => b"v".to_vec(),
-            Self::Learning => b"l".to_vec(),
-            Self::Models => b"m".to_vec(),
-            Self::Privacy => b"e".to_vec(),
-            Self::DomainLearning(domain) => [b"t", domain.as_bytes()].concat(),
-        }
-    }
-}
 
 /// The state machine of the `control` group.
 pub struct ControlMachine {
@@ -128,7 +88,8 @@ impl ControlMachine {
                 self.apply_unsigned(at, || unsigned::put_domain(domain, view))
             }
             (_, at_ms) => {
-                let signed = open_proven_command(&GroupId::Control, at, bytes, view);
+                let signed =
+                    open_proven_command(&GroupId::Control, at, bytes, domain_key_row, view);
                 let (signed, signer) = signed.map_err(|why| self.refuse(at, why))?;
                 let applied = match (decode(signed, view)?.0, at.log_version >= LogVersion::FIFTH) {
                     (Command::SetClusterVersion(version), _) => put_cluster_version(version, view),

@@ -1,6 +1,7 @@
 //! The state machine of the `control` group, which every node replicates. It holds packs, nodes, domains,
 //! versions, training runs and models. This state is small, and kept apart from items and users.
 
+mod key;
 mod learning;
 mod machine;
 mod proposal;
@@ -10,6 +11,7 @@ mod unsigned;
 mod verdicts;
 
 pub use bailiwick_ledger::{DomainRecord, NodeRecord};
+pub(crate) use key::{ControlKey, domain_key_row};
 pub use learning::{
     OptionOutOfBounds, check_options, cost_of_run, recent_privacy_costs, total_privacy_cost,
 };

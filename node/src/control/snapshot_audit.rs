@@ -7,7 +7,7 @@ use bailiwick_proto::store::DomainStatement;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_raft::store::machine::KeyValue;
 
-use super::machine::ControlKey;
+use super::key::ControlKey;
 use super::state::decode_row;
 
 /// Rebuilds the ledger of a snapshot, row by row in the order of their keys.

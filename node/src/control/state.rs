@@ -16,9 +16,9 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 
+use super::key::ControlKey;
 use super::learning::adopt_shared_row;
 use super::verdicts::VerdictCache;
-use crate::proofs::KEY_ROW_PREFIX;
 
 /// The number of rows read at a time.
 const ROWS_PER_PAGE: usize = 500;
@@ -246,7 +246,10 @@ impl ControlState {
 
 /// Decodes a row. The keys of proofs are bare bytes, and no row in this sense.
 pub(super) fn decode_row(key: &[u8], value: &[u8]) -> Option<Row> {
-    ControlRow::decode(value).ok().filter(|_| !key.starts_with(KEY_ROW_PREFIX))?.row
+    match ControlKey::from_bytes(key) {
+        Some(ControlKey::DomainKey(_)) => None,
+        _ => ControlRow::decode(value).ok()?.row,
+    }
 }
 
 impl ControlView {

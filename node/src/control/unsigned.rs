@@ -5,7 +5,8 @@ use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{PutDomain, PutPack, RegisterNode};
 use bailiwick_raft::store::machine::StateView;
 
-use super::machine::{ControlKey, put_row, read_row};
+use super::key::ControlKey;
+use super::machine::{put_row, read_row};
 use super::{DomainRecord, NodeRecord};
 
 /// The key and the content of a written row, or the reason of a refusal.

@@ -12,22 +12,23 @@ use bailiwick_raft::types::LogVersion;
 
 pub use refusals::{RefusalCounters, RefusalKind};
 
-/// The first byte of the rows with the domains' keys. The domain follows.
-pub(crate) const KEY_ROW_PREFIX: &[u8] = b"k";
+/// The function that names a group's row for a domain's key. For an empty name, it gives the prefix of all such rows.
+pub(crate) type DomainKeyRow = fn(&str) -> Vec<u8>;
 
 /// Returns the part of a command that may be applied, and the domain that signed it.
 pub(crate) fn open_proven_command<'a>(
     group: &GroupId,
     at: CommandPosition,
     bytes: &'a [u8],
+    key_row: DomainKeyRow,
     view: &mut StateView<'_>,
 ) -> Result<(&'a [u8], Option<DomainId>), LedgerRefusal> {
     // A leader writes the memberships, so it could lower the log's version. Proofs stay needed after the first one.
-    if at.log_version < LogVersion::FOURTH && view.scan_prefix(KEY_ROW_PREFIX, None, 1).is_empty() {
+    if at.log_version < LogVersion::FOURTH && view.scan_prefix(&key_row(""), None, 1).is_empty() {
         return Ok((bytes, None));
     }
     let ProvenBytes { command, domain, key } = ProvenBytes::verify(group, bytes)?;
-    let row_key = [KEY_ROW_PREFIX, domain.as_str().as_bytes()].concat();
+    let row_key = key_row(domain.as_str());
     let is_domain_key = match view.get(&row_key) {
         Some(known) => *known == key.0,
         None => view.put(&row_key, key.0.to_vec()).is_ok(),

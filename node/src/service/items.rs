@@ -7,7 +7,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
-use bailiwick_ledger::DomainSigner;
+use bailiwick_ledger::{DomainSigner, LedgerRefusal};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
@@ -140,9 +140,13 @@ impl CatalogService {
         change: Change,
         allowed_by: &str,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
+        let group = self.catalog_group()?;
+        let has_shared_keys = group.reader().log_version() < LogVersion::THIRTEENTH;
+        if has_shared_keys {
+            self.check_sku_names(&change)?;
+        }
         let at_ms = self.context.now().0;
         let command = CatalogCommand { format: catalog::FORMAT, at_ms, change: Some(change) };
-        let group = self.catalog_group()?;
         // A leader that is cut off would take the command, and leave its fate open for days.
         if !group.is_healthy()
             && group
@@ -160,7 +164,27 @@ impl CatalogService {
             .map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
         match outcome.refused.as_str() {
             "" => Ok((committed, outcome)),
+            why if has_shared_keys && why == LedgerRefusal::WrongSignature.to_string() => {
+                let words = "a SKU with this domain's name has overwritten its key in the catalog; `bailiwick cluster finalize-upgrade` in each domain heals that";
+                Err(Failure::unavailable(words))
+            }
             why => Err(Failure::new(ErrorKind::Invalid, why)),
+        }
+    }
+
+    /// Refuses a SKU with the name of a domain. Before log version 13, it would overwrite that domain's key.
+    fn check_sku_names(&self, change: &Change) -> Result<(), Failure> {
+        let items = match change {
+            Change::PutItems(put) => Vec::from_iter(&put.items),
+            Change::PatchItems(change) => change.patches.iter().flat_map(|it| &it.values).collect(),
+            _ => Vec::new(),
+        };
+        let mut names = items.iter().flat_map(|item| &item.skus).flat_map(|own| own.sku.parse());
+        match names.find(|name| self.context.policy.has_domain(name)) {
+            None => Ok(()),
+            Some(name) => Err(Failure::unavailable(format!(
+                "skus has `{name}`, the name of a domain; this works after `bailiwick cluster finalize-upgrade`"
+            ))),
         }
     }
 

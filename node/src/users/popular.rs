@@ -14,7 +14,6 @@ use super::read::RowReader;
 use super::rows::counters::decayed;
 use super::rows::row_cipher::decode_row;
 use super::rows::schema::{UsersRowKind, counter_key_to_item};
-use crate::crypto::DEFAULT_TENANT;
 
 /// The number of rows read at once during a reload.
 const ROWS_PER_PAGE: usize = 4096;
@@ -196,7 +195,7 @@ impl ItemPopularity {
     /// Rebuilds the counters from the stored rows.
     pub(super) fn reload(&self, reader: &RowReader) {
         let mut ranking = PopularityRanking::default();
-        let prefix = UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[]);
+        let prefix = UsersRowKind::Counter.prefix();
         let mut after: Option<Bytes> = None;
         loop {
             let rows = match reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE) {
@@ -232,7 +231,7 @@ mod tests {
     use super::*;
 
     fn batch(item: &str, row: &CounterRow) -> (Bytes, Option<Bytes>) {
-        let key = UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_bytes()]);
+        let key = UsersRowKind::Counter.named_key(item);
         (key.into(), Some(row.encode_to_vec().into()))
     }
 

@@ -44,7 +44,7 @@ use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
 use super::rows::schema::{UsersRowKind, VersionedRow};
 use super::rows::tombstone::{ErasureRecord, tombstone_key};
-use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
+use crate::crypto::{DataKey, SealError, UserKey};
 
 /// The number of rows read at once.
 const ROWS_PER_PAGE: usize = 1024;
@@ -248,7 +248,7 @@ fn read_tombstone(
 /// # Errors
 /// [`UserReadError`].
 pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
-    Ok(reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?.is_some())
+    Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.is_some())
 }
 
 /// Returns whether the group has rows of the user, or a tombstone.
@@ -288,14 +288,14 @@ pub(crate) fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     use UsersRowKind as Kind;
     let _ = read_salt(reader);
     let Some(user) = user else { return };
-    let get = |kind: Kind| reader.get(&kind.user_row_key(DEFAULT_TENANT, user));
+    let get = |kind: Kind| reader.get(&kind.user_row_key(user));
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
     let [_, key_row, ..] = [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices].map(get);
     let has_no_head = |row: Bytes| decode_row(&row).is_ok_and(|row: KeyRow| row.head.is_none());
     if key_row.is_ok_and(|row| row.is_some_and(has_no_head)) {
         let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
     }
-    let _ = scan_all(reader, &Kind::Blocks.user_row_key(DEFAULT_TENANT, user));
+    let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
 }
 
 /// The users that were merged with one user.
@@ -331,7 +331,7 @@ pub(super) fn read_wrapped_key(
     reader: &RowReader,
     user: &UserKey,
 ) -> Result<Option<WrappedKey>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?;
+    let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
     Ok(row.map(|row| RowCipher::decode_wrapped_key(&row)).transpose()?)
 }
 
@@ -369,7 +369,7 @@ fn scan_after(
 
 /// Reads the newest day with a salt, and its wrapped salt.
 pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]))?;
+    let row = reader.get(&UsersRowKind::Salt.prefix())?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)
 }
 
@@ -389,7 +389,7 @@ impl<'a> UserRows<'a> {
         cipher: &'a RowCipher,
         user: &UserKey,
     ) -> Result<Option<Self>, UserReadError> {
-        let row = reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?;
+        let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
         row.map_or(Ok(None), |row| Self::from_key_row(reader, cipher, user, &row))
     }
 
@@ -412,9 +412,7 @@ impl<'a> UserRows<'a> {
             ..UserHead::default()
         };
         // A conversion between these reads would look like a user who never refused.
-        match reader.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))?.as_deref()
-            == Some(row)
-        {
+        match reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
             true => Ok(Some(rows)),
             false => Self::open(reader, cipher, user),
         }
@@ -431,13 +429,13 @@ impl<'a> UserRows<'a> {
     }
 
     fn read_row<M: VersionedRow>(&self, kind: UsersRowKind) -> Result<Option<M>, UserReadError> {
-        let at = kind.user_row_key(DEFAULT_TENANT, &self.person);
+        let at = kind.user_row_key(&self.person);
         let value = self.reader.get(&at)?;
         Ok(value.map(|value| self.cipher.open_row(&self.key, &at, &value)).transpose()?)
     }
 
     fn read_rows(&self, kind: UsersRowKind) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
-        scan_all(self.reader, &kind.user_row_key(DEFAULT_TENANT, &self.person))
+        scan_all(self.reader, &kind.user_row_key(&self.person))
     }
 
     fn read_consent(&self) -> Result<ConsentState, UserReadError> {

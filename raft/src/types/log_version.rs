@@ -40,15 +40,18 @@ impl LogVersion {
     /// Adds a user's head and buckets of events, the command `Expire`, the deadline of an erasure, and the event kind
     /// `undo`.
     pub const TENTH: Self = Self(10);
-    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment. Also the desk's cases,
-    /// complaints, resets, the heads of decision logs, and the cells of the regulator's report.
+    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment. The last version of
+    /// release 0.3.
     pub const ELEVENTH: Self = Self(11);
     /// Keeps a users group on three nodes. A member has a new Raft id for each stay on its node. Each domain orders
-    /// its own law, and learns while it is alone.
+    /// its own law, and learns while it is alone. Adds the desk's cases, complaints, resets, the heads of decision logs,
+    /// and the cells of the regulator's report.
     pub const TWELFTH: Self = Self(12);
+    /// Gives the domains' keys in the catalog a kind of row of their own. Before, they stood among the SKUs.
+    pub const THIRTEENTH: Self = Self(13);
 
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::TWELFTH;
+    pub const NEWEST: Self = Self::THIRTEENTH;
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

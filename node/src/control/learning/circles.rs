@@ -16,7 +16,8 @@ use super::shared_rows::read_shared_rows;
 use super::{
     ChangeResult, adopt_shared_row, check_text, is_training, models, needs_control, privacy, runs,
 };
-use crate::control::machine::{ControlKey, put_row, read_row};
+use crate::control::key::ControlKey;
+use crate::control::machine::{put_row, read_row};
 
 /// One command at work on the rows of all domains. After a refusal the rows are thrown away.
 pub(super) struct CircleChange<'a> {

@@ -7,7 +7,8 @@ use bailiwick_proto::store::control_row::Row;
 use bailiwick_raft::store::machine::StateView;
 
 use super::{ChangeResult, is_running, models, privacy, runs};
-use crate::control::machine::{ControlKey, put_row, read_row};
+use crate::control::key::ControlKey;
+use crate::control::machine::{put_row, read_row};
 
 const SHARED_KEYS: [ControlKey<'_>; 3] =
     [ControlKey::Learning, ControlKey::Models, ControlKey::Privacy];

@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use super::tallies::add_tally;
 use crate::cluster::clock_monitor::RIGHT_CLOCK_SKEW_MS_MAX;
-use crate::crypto::{DEFAULT_TENANT, DataKey};
+use crate::crypto::DataKey;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of};
 use crate::users::rows::event::{UserEvent, check_event_count};
@@ -125,7 +125,7 @@ fn salt_for_day(
 ) -> Result<DataKey, ApplyError> {
     let wrapped =
         change.salt.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
-    let key = UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]);
+    let key = UsersRowKind::Salt.prefix();
     let stored: Option<SaltRow> = batch.get_plain(&key)?;
     match &stored {
         Some(row) if row.day > change.day => {

@@ -75,7 +75,7 @@ pub(in crate::users) fn apply_command(
     let mut batch = CommandBatch::new(cipher, view, at);
     let only_wishes = matches!(part, AppliedPart::WishesAfter(time) if now > time);
     let has_heads = at.log_version >= LogVersion::TENTH;
-    let has_audits = at.log_version >= LogVersion::ELEVENTH;
+    let has_audits = at.log_version >= LogVersion::TWELFTH;
     let has_order = at.log_version >= LogVersion::TWELFTH;
     let outcome = match &command.change {
         Some(Change::Aggregate(_) | Change::Census(_)) if only_wishes => {
@@ -167,7 +167,7 @@ fn change_user(
         Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
             record_merge(batch, &writer, others)
         }
-        Body::Complaint(row) if batch.log_version() >= LogVersion::ELEVENTH => {
+        Body::Complaint(row) if batch.log_version() >= LogVersion::TWELFTH => {
             cases::record_complaint(batch, &writer, row)
         }
         Body::Merged(_) | Body::Complaint(_) => Err(missing()),
@@ -218,7 +218,7 @@ fn record_events(
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
     // Nor must an undo create a user of whom nothing is stored.
-    let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user));
+    let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(user));
     if !is_stored && !remaining.is_empty() && remaining.iter().all(|event| event.undo.is_some()) {
         let undos = u32::try_from(remaining.len()).unwrap_or(u32::MAX);
         return Ok(CommandOutcome {
@@ -273,7 +273,7 @@ fn put_interests(
     row: InterestsRow,
 ) -> Result<CommandOutcome, ApplyError> {
     let row = DeclaredInterests::from(row).to_row()?;
-    batch.put_sealed(key, UsersRowKind::Interests.user_row_key(DEFAULT_TENANT, user), &row)?;
+    batch.put_sealed(key, UsersRowKind::Interests.user_row_key(user), &row)?;
     Ok(CommandOutcome::default())
 }
 
@@ -289,7 +289,7 @@ fn record_slice(
     if domain == *batch.cipher.home() {
         return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
     }
-    let at = UsersRowKind::Slices.user_row_key(DEFAULT_TENANT, user);
+    let at = UsersRowKind::Slices.user_row_key(user);
     let mut row: SlicesRow = batch.get_sealed(key, &at)?.unwrap_or_default();
     if row.domains.contains(&note.domain) {
         return Ok(CommandOutcome::default());

@@ -503,8 +503,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
 fn check_room_for_events(reader: &RowReader, user: &UserKey) -> Result<(), CommandBuildError> {
     let kinds = [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)];
     let [rows, buckets] = kinds.map(|(kind, end)| {
-        let [from, to] =
-            [0, end].map(|id| kind.row_key(DEFAULT_TENANT, &[user.as_bytes(), &id.to_be_bytes()]));
+        let [from, to] = [0, end].map(|id| kind.user_part_key(user, &id.to_be_bytes()));
         let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
         reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)
     });

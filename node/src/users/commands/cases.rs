@@ -4,7 +4,6 @@ use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
 
 use super::apply::parse_user_key;
 use super::user_writer::UserWriter;
-use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::users::rows::schema::{FORMAT, UsersRowKind};
@@ -18,7 +17,7 @@ pub(super) fn record_case(
     change: &CaseChange,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
-    let at = UsersRowKind::Case.row_key(DEFAULT_TENANT, &[user.as_bytes(), &change.id]);
+    let at = UsersRowKind::Case.user_part_key(&user, &change.id);
     let new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
     let row = match batch.get_plain::<CaseRow>(&at)? {
         None => new,
@@ -35,7 +34,8 @@ pub(super) fn record_complaint(
     change: ComplaintRow,
 ) -> Result<CommandOutcome, ApplyError> {
     let prefix = writer.row_key(UsersRowKind::Complaint);
-    let (at, new) = ([&prefix[..], &change.id].concat(), change.complaint.unwrap_or_default());
+    let at = UsersRowKind::Complaint.user_part_key(&writer.user, &change.id);
+    let new = change.complaint.unwrap_or_default();
     let stored = batch.get_sealed::<ComplaintRow>(&writer.key, &at)?.and_then(|row| row.complaint);
     let complaint = match stored {
         Some(mut stored) => {
@@ -56,6 +56,7 @@ pub(super) fn record_complaint(
 
 /// Deletes the complaint of a case that expires.
 pub(super) fn delete_complaint(batch: &mut CommandBatch<'_, '_>, case_key: &[u8]) {
-    batch
-        .delete([&[UsersRowKind::Complaint as u8], case_key.get(1..).unwrap_or_default()].concat());
+    if let Some((user, id)) = UsersRowKind::Case.read_user_part(case_key) {
+        batch.delete(UsersRowKind::Complaint.user_part_key(&user, id));
+    }
 }

@@ -2,7 +2,6 @@
 
 use bailiwick_proto::store::{HomeLearning, OrderedStatement};
 
-use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::users::rows::schema::{UsersRowKind, statement_key};
@@ -22,7 +21,7 @@ pub(super) fn replace_learning(
     batch: &mut CommandBatch<'_, '_>,
     row: &HomeLearning,
 ) -> Result<CommandOutcome, ApplyError> {
-    let at = UsersRowKind::Learning.row_key(DEFAULT_TENANT, &[]);
+    let at = UsersRowKind::Learning.prefix();
     let revision = |row: &HomeLearning| row.learning.as_ref().map(|it| it.home_revision);
     if revision(row) <= batch.get_plain(&at)?.as_ref().and_then(revision) {
         return Err(CommandRefusal::superseded().into());

@@ -12,7 +12,7 @@ use bailiwick_raft::types::LogVersion;
 use super::apply::parse_user_key;
 use super::event_rows::uncount_events;
 use super::user_writer::{UserWriter, delete_user};
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::rows::bucket::open_bucket;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
@@ -85,7 +85,7 @@ pub(in crate::users) fn apply(
         };
     }
     let opened = opened?;
-    if batch.log_version() >= LogVersion::ELEVENTH {
+    if batch.log_version() >= LogVersion::TWELFTH {
         row.found = Some(opened.is_some() || !change.is_unknown);
         if let Some(receipt) = &change.earlier_receipt {
             let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(receipt))?;
@@ -94,7 +94,7 @@ pub(in crate::users) fn apply(
         }
     }
     if let Some(writer) = opened {
-        let key_row = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, &user));
+        let key_row = batch.get(&UsersRowKind::Key.user_row_key(&user));
         row.epoch =
             row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
         check_no_later_choice(batch, &writer, asked_at)?;

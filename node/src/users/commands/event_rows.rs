@@ -7,7 +7,6 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
-use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
 use crate::users::rows::event::{UserEvent, event_row_key};
@@ -19,7 +18,7 @@ pub(super) const CONVERTED_EVENTS_MAX: usize = 1000;
 
 pub(super) fn item_user_key(writer: &UserWriter, event: &UserEvent) -> Vec<u8> {
     let id = writer.key.keyed_hash("item", &[event.item.as_str().as_bytes()]);
-    UsersRowKind::ItemUser.row_key(DEFAULT_TENANT, &[writer.user.as_bytes(), &id])
+    UsersRowKind::ItemUser.user_part_key(&writer.user, &id)
 }
 
 /// Writes an event's row. With a time, the event counts its user for the item.

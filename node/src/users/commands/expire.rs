@@ -10,7 +10,7 @@ use super::apply::parse_user_key;
 use super::cases::delete_complaint;
 use super::log_heads::note_expired_head;
 use super::user_writer::{UserWriter, delete_user};
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::rows::bucket::key_to_bound;
 use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::consent::ConsentState;
@@ -67,14 +67,13 @@ pub(super) fn apply(
         }
     }
     if change.ends_scan {
-        let (today, salt) =
-            (day_of(now).unwrap_or_default(), UsersRowKind::Salt.row_key(DEFAULT_TENANT, &[]));
+        let (today, salt) = (day_of(now).unwrap_or_default(), UsersRowKind::Salt.prefix());
         progress.outcome.is_unfinished |= delete_expired_marks(batch, today);
         if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
         }
         batch.put_plain(
-            UsersRowKind::Scan.row_key(DEFAULT_TENANT, &[]),
+            UsersRowKind::Scan.prefix(),
             &ScanRow { format: FORMAT, ended_ms: now.0, holds_until_ms: change.holds_until_ms },
         )?;
     }

@@ -13,7 +13,7 @@ use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
 use super::event_rows;
-use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::crypto::{DataKey, UserKey};
 use crate::users::rows::bucket::{
     bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket,
 };
@@ -49,7 +49,7 @@ impl UserWriter {
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Option<Self>, ApplyError> {
-        let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user)) else {
+        let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(user)) else {
             return Ok(None);
         };
         let (wrapped_key, key, head) = batch.cipher.open_key_row(user, &row, true)?;
@@ -68,7 +68,7 @@ impl UserWriter {
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Self, ApplyError> {
-        let row = batch.get(&UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user));
+        let row = batch.get(&UsersRowKind::Key.user_row_key(user));
         let wrapped_key = RowCipher::decode_wrapped_key(&row.unwrap_or_default())?;
         let key = batch.cipher.unwrap_data_key(user, &wrapped_key)?;
         Ok(Self {
@@ -109,7 +109,7 @@ impl UserWriter {
     }
 
     pub(super) fn row_key(&self, kind: UsersRowKind) -> Vec<u8> {
-        kind.user_row_key(DEFAULT_TENANT, &self.user)
+        kind.user_row_key(&self.user)
     }
 
     /// Moves the rows of earlier log versions into the head, and the first events into buckets. Returns the number of
@@ -385,6 +385,6 @@ impl UserWriter {
 /// Deletes all rows of a user.
 pub(super) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
     for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
-        batch.delete_prefix(&kind.user_row_key(DEFAULT_TENANT, user));
+        batch.delete_prefix(&kind.user_row_key(user));
     }
 }

@@ -5,7 +5,7 @@ use bailiwick_proto::store::{CaseRow, ComplaintRow};
 use bailiwick_proto::v1;
 
 use super::{RowReader, UserReadError, UserRows, scan_all};
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::RowCipher;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::UsersRowKind;
@@ -29,13 +29,14 @@ pub fn read_cases(
     reader: &RowReader,
     user: Option<&UserKey>,
 ) -> Result<Vec<StoredCase>, UserReadError> {
-    let user = user.map_or(&[][..], |user| user.as_bytes());
+    let kind = UsersRowKind::Case;
+    let prefix = user.map_or_else(|| kind.prefix(), |user| kind.user_row_key(user));
     let mut cases = Vec::new();
-    for (key, value) in scan_all(reader, &UsersRowKind::Case.row_key(DEFAULT_TENANT, &[user]))? {
-        if let Some((rest, id)) = key.split_last_chunk()
-            && let Some(user) = rest.last_chunk().copied().map(UserKey::from_bytes)
+    for (key, value) in scan_all(reader, &prefix)? {
+        if let Some((user, id)) = kind.read_user_part(&key)
+            && let Ok(id) = id.try_into()
         {
-            cases.push(StoredCase { user, id: *id, row: decode_row(&value)? });
+            cases.push(StoredCase { user, id, row: decode_row(&value)? });
         }
     }
     Ok(cases)

@@ -5,7 +5,6 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::CounterRow;
 
 use super::{RowReader, UserReadError, scan_all};
-use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, counter_key_to_item, pair_key_to_items};
 
@@ -49,7 +48,7 @@ fn read_counters<K>(
     parse_key: fn(&[u8]) -> Option<K>,
 ) -> Result<Vec<(K, GroupCount)>, UserReadError> {
     let mut counters = Vec::new();
-    for (key, value) in scan_all(reader, &kind.row_key(DEFAULT_TENANT, &[]))? {
+    for (key, value) in scan_all(reader, &kind.prefix())? {
         let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
         let count = GroupCount {
             users: row.people.max(row.day_best),

@@ -3,7 +3,6 @@
 use bailiwick_proto::store::{DomainLearning, HomeLearning, OrderedStatement};
 
 use super::{RowReader, UserReadError, scan_after};
-use crate::crypto::DEFAULT_TENANT;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, statement_key};
 
@@ -12,7 +11,7 @@ pub(crate) fn read_statements(
     reader: &RowReader,
     first: u64,
 ) -> Result<Vec<OrderedStatement>, UserReadError> {
-    let prefix = UsersRowKind::Statement.row_key(DEFAULT_TENANT, &[]);
+    let prefix = UsersRowKind::Statement.prefix();
     let rows = scan_after(reader, &prefix, first.checked_sub(1).map(statement_key).as_deref())?;
     rows.iter().map(|(_, value)| Ok(decode_row(value)?)).collect()
 }
@@ -21,6 +20,6 @@ pub(crate) fn read_statements(
 pub(crate) fn read_home_learning(
     reader: &RowReader,
 ) -> Result<Option<DomainLearning>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Learning.row_key(DEFAULT_TENANT, &[]))?;
+    let row = reader.get(&UsersRowKind::Learning.prefix())?;
     Ok(row.map(|row| decode_row::<HomeLearning>(&row)).transpose()?.and_then(|row| row.learning))
 }

@@ -8,7 +8,7 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{self, ErasedLearning, ErasureRow};
 
 use super::{RowReader, UserReadError, read_tombstone, scan_all};
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::rows::counters::day_of;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, erasure_row_key, mark_key};
@@ -53,7 +53,7 @@ pub fn read_erasure(
 /// # Errors
 /// [`UserReadError`].
 pub fn list_erasures(reader: &RowReader) -> Result<Vec<ErasureProgress>, UserReadError> {
-    let rows = scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))?;
+    let rows = scan_all(reader, &UsersRowKind::Erasure.prefix())?;
     Ok(rows.iter().filter_map(|(_, row)| row_to_progress(decode_row(row).ok()?).ok()).collect())
 }
 
@@ -97,7 +97,7 @@ pub fn count_erased_since(
     since: UnixMillis,
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
-    for (_, value) in scan_all(reader, &UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[]))? {
+    for (_, value) in scan_all(reader, &UsersRowKind::Erasure.prefix())? {
         let Ok(row) = decode_row::<ErasureRow>(&value) else { continue };
         let count = match row.learning() {
             _ if row.erased_ms <= since.0 => continue,

@@ -8,7 +8,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
 use crate::users::rows::event::{event_row_key, hash_event_id};
 use crate::users::rows::schema::UsersRowKind;
@@ -130,9 +130,9 @@ impl<'a> EventReader<'a> {
         let Some(user) = &self.rows else {
             return Ok(EventPage { events: Vec::new(), next: None });
         };
-        let prefix = UsersRowKind::Event.user_row_key(DEFAULT_TENANT, &user.person);
-        let rows =
-            user.reader.scan_prefix(&prefix, Some(&[&prefix, after].concat()), ROWS_PER_PAGE)?;
+        let prefix = UsersRowKind::Event.user_row_key(&user.person);
+        let last_key = UsersRowKind::Event.user_part_key(&user.person, after);
+        let rows = user.reader.scan_prefix(&prefix, Some(&last_key), ROWS_PER_PAGE)?;
         let (buckets, mut events) = (read_buckets(user, after, BUCKETS_PER_PAGE)?, Vec::new());
         for row in &rows {
             events.push(UserEvent::from_row(
@@ -142,11 +142,13 @@ impl<'a> EventReader<'a> {
         for row in &buckets {
             events.extend(open_bucket(self.cipher, &user.key, &row.key, &row.value)?);
         }
-        let last_row = rows.get(ROWS_PER_PAGE - 1).and_then(|row| row.key.get(prefix.len()..));
+        let last_row = rows
+            .get(ROWS_PER_PAGE - 1)
+            .and_then(|row| UsersRowKind::Event.read_user_part(&row.key));
         let last_bucket = buckets
             .get(BUCKETS_PER_PAGE - 1)
             .map(|row| [key_to_bound(&row.key), u64::MAX].map(u64::to_be_bytes).concat());
-        let next = last_row.map(<[u8]>::to_vec).into_iter().chain(last_bucket).min();
+        let next = last_row.map(|(_, id)| id.to_vec()).into_iter().chain(last_bucket).min();
         // Most users have one page of buckets, which needs no hashes.
         if after.is_empty() && rows.is_empty() && next.is_none() {
             return Ok(EventPage { events, next });

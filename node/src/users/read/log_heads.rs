@@ -6,7 +6,7 @@ use bailiwick_proto::store::LogHeadRow;
 
 use super::{RowReader, UserReadError, scan_all};
 use crate::users::rows::row_cipher::decode_row;
-use crate::users::rows::schema::log_head_key;
+use crate::users::rows::schema::{UsersRowKind, log_head_key};
 
 /// Reads the heads of the files whose names begin with `prefix`, by their names.
 ///
@@ -16,8 +16,7 @@ pub fn read_log_heads(
     reader: &RowReader,
     prefix: &str,
 ) -> Result<BTreeMap<String, LogHeadRow>, UserReadError> {
-    let start = log_head_key("").len();
-    let to_name = |key: &[u8]| String::from_utf8_lossy(key.get(start..).unwrap_or_default()).into();
+    let to_name = |key: &[u8]| UsersRowKind::LogHead.read_name(key).unwrap_or_default().to_owned();
     let rows = scan_all(reader, &log_head_key(prefix))?;
     rows.iter().map(|(key, value)| Ok((to_name(key), decode_row(value)?))).collect()
 }

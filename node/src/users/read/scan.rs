@@ -10,7 +10,7 @@ use bailiwick_raft::store::machine::KeyValue;
 use super::{
     EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
 };
-use crate::crypto::{DEFAULT_TENANT, UserKey};
+use crate::crypto::UserKey;
 use crate::users::rows::row_cipher::decode_row;
 use crate::users::rows::schema::{UsersRowKind, is_row_expired};
 use crate::users::{RetentionLimits, RowCipher, StoredRequestFacts};
@@ -59,14 +59,14 @@ impl<'a> UserScan<'a> {
     ) -> Result<Option<(UserKey, T)>, StoreError> {
         loop {
             if self.page.is_empty() {
-                let after =
-                    self.after.map(|user| UsersRowKind::Key.user_row_key(DEFAULT_TENANT, &user));
-                let prefix = UsersRowKind::Key.row_key(DEFAULT_TENANT, &[]);
+                let after = self.after.map(|user| UsersRowKind::Key.user_row_key(&user));
+                let prefix = UsersRowKind::Key.prefix();
                 self.page =
                     self.reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?.into();
             }
             let Some(row) = self.page.pop_front() else { return Ok(None) };
-            let user = UserKey::from_bytes(row.key.last_chunk().copied().unwrap_or([u8::MAX; 32]));
+            let user = UsersRowKind::Key.read_user_part(&row.key);
+            let user = user.map_or(UserKey::from_bytes([u8::MAX; 32]), |(user, _)| user);
             self.after = Some(user);
             let rows = UserRows::from_key_row(self.reader, self.cipher, &user, &row.value);
             let open = |rows: UserRows<'a>| read(ScannedUser { facts: rows.read_facts()?, rows });
@@ -132,7 +132,7 @@ pub fn list_expired_rows(
         UsersRowKind::LogHead,
         UsersRowKind::Census,
     ] {
-        let rows = scan_all(reader, &kind.row_key(DEFAULT_TENANT, &[]))?;
+        let rows = scan_all(reader, &kind.prefix())?;
         found.extend(
             rows.iter()
                 .filter(|(key, value)| is_row_expired(key, value, limits))
@@ -147,6 +147,6 @@ pub fn list_expired_rows(
 /// # Errors
 /// [`UserReadError`].
 pub fn read_last_scan(reader: &RowReader) -> Result<Option<ScanRow>, UserReadError> {
-    let row = reader.get(&UsersRowKind::Scan.row_key(DEFAULT_TENANT, &[]))?;
+    let row = reader.get(&UsersRowKind::Scan.prefix())?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)
 }

@@ -9,7 +9,7 @@ use super::event::{EventKind, UserEvent, hash_event_id};
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::row_cipher::RowCipher;
 use super::schema::{FORMAT, UsersRowKind, VersionedRow as _};
-use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
+use crate::crypto::{DataKey, SealError, UserKey};
 
 /// A larger bucket splits in two.
 const BUCKET_BYTES_MAX: usize = 2 << 10;
@@ -26,11 +26,12 @@ pub(in crate::users) fn hash_to_bound(hash: &[u8]) -> u64 {
 }
 
 pub(in crate::users) fn bucket_key(user: &UserKey, bound: u64) -> Vec<u8> {
-    UsersRowKind::Bucket.row_key(DEFAULT_TENANT, &[user.as_bytes(), &bound.to_be_bytes()])
+    UsersRowKind::Bucket.user_part_key(user, &bound.to_be_bytes())
 }
 
 pub(in crate::users) fn key_to_bound(key: &[u8]) -> u64 {
-    key.last_chunk().copied().map_or(u64::MAX, u64::from_be_bytes)
+    let bound = UsersRowKind::Bucket.read_user_part(key).and_then(|(_, it)| it.try_into().ok());
+    bound.map_or(u64::MAX, u64::from_be_bytes)
 }
 
 /// Opens the bucket with the key `at`.

@@ -13,7 +13,6 @@ use super::command_batch::CommandBatch;
 use super::event::UserEvent;
 use super::outcome::ApplyError;
 use super::schema::{FORMAT, UsersRowKind};
-use crate::crypto::DEFAULT_TENANT;
 
 /// The number of days after which a weight counts half.
 const HALF_LIFE_DAYS: i64 = 30;
@@ -75,7 +74,7 @@ pub(in crate::users) enum CountedUser {
 
 /// Returns the key of an item's counter.
 pub(in crate::users) fn counter_key(item: &str) -> Vec<u8> {
-    UsersRowKind::Counter.row_key(DEFAULT_TENANT, &[item.as_bytes()])
+    UsersRowKind::Counter.named_key(item)
 }
 
 /// Adds one user with `weight` to the counter of an item or a pair.

@@ -5,7 +5,7 @@ use bailiwick_core::limits::{self, LOG_ID_BYTES_MAX};
 use bailiwick_proto::store::EventRow;
 
 use super::schema::UsersRowKind;
-use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::crypto::{DataKey, UserKey};
 
 pub use bailiwick_proto::validate::EventKind;
 use bailiwick_proto::validate::{RATING_MAX, RATING_MIN, UndoTarget};
@@ -182,7 +182,7 @@ pub(in crate::users) fn check_event_count(events: usize) -> Result<(), CommandRe
 
 /// Returns the key of an event's own row, which it has before log version 10.
 pub(in crate::users) fn event_row_key(user: &UserKey, key: &DataKey, event: &EventId) -> Vec<u8> {
-    UsersRowKind::Event.row_key(DEFAULT_TENANT, &[user.as_bytes(), &hash_event_id(key, event)])
+    UsersRowKind::Event.user_part_key(user, &hash_event_id(key, event))
 }
 
 /// Returns the keyed hash by which a user's events are ordered.

@@ -9,7 +9,7 @@ use bailiwick_proto::store::{HeadRow, KeyRow, SealedRow, WrappedKey};
 
 use super::head::UserHead;
 use super::schema::{FORMAT, UsersRowKind, VersionedRow};
-use crate::crypto::{DEFAULT_TENANT, DataKey, KeyRing, SealContext, SealError, UserKey};
+use crate::crypto::{DataKey, KeyRing, SealContext, SealError, UserKey};
 
 /// The error for a group without users where a users group is needed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +67,7 @@ impl RowCipher {
 
     /// Returns the seal context of a user's wrapped key.
     fn key_context(&self, user: &UserKey) -> SealContext {
-        SealContext::for_row(&self.group, &UsersRowKind::Key.user_row_key(DEFAULT_TENANT, user))
+        SealContext::for_row(&self.group, &UsersRowKind::Key.user_row_key(user))
     }
 
     /// Returns the seal context of the body of a user's command.

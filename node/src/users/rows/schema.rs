@@ -153,38 +153,78 @@ impl UsersRowKind {
         Self::ALL.into_iter().find(|kind| *kind as u8 == first)
     }
 
-    /// Returns the key of a row of this kind.
-    #[must_use]
-    pub fn row_key(self, tenant: u32, parts: &[&[u8]]) -> Vec<u8> {
+    fn build_key(self, parts: &[&[u8]]) -> Vec<u8> {
         let mut key = Vec::with_capacity(64);
         key.push(self as u8);
-        key.extend(tenant.to_be_bytes());
+        key.extend(DEFAULT_TENANT.to_be_bytes());
         parts.iter().for_each(|part| key.extend_from_slice(part));
         key
     }
 
+    /// Returns the parts of a key of this kind. `None` for a key of another kind.
+    fn strip_prefix(self, key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(&[self as u8])?.strip_prefix(&DEFAULT_TENANT.to_be_bytes())
+    }
+
+    /// Returns the prefix of all rows of this kind. For a kind with a single row, it is that row's key.
+    #[must_use]
+    pub fn prefix(self) -> Vec<u8> {
+        self.build_key(&[])
+    }
+
     /// Returns the key of a user's row of this kind, or the common prefix if there are several rows.
     #[must_use]
-    pub fn user_row_key(self, tenant: u32, user: &UserKey) -> Vec<u8> {
-        self.row_key(tenant, &[user.as_bytes()])
+    pub fn user_row_key(self, user: &UserKey) -> Vec<u8> {
+        self.build_key(&[user.as_bytes()])
+    }
+
+    /// Returns the key of one of a user's rows of this kind.
+    #[must_use]
+    pub fn user_part_key(self, user: &UserKey, part: &[u8]) -> Vec<u8> {
+        self.build_key(&[user.as_bytes(), part])
+    }
+
+    /// Returns the user of a key of this kind, and the part that follows.
+    pub(in crate::users) fn read_user_part(self, key: &[u8]) -> Option<(UserKey, &[u8])> {
+        let (user, part) = self.strip_prefix(key)?.split_first_chunk()?;
+        Some((UserKey::from_bytes(*user), part))
+    }
+
+    /// Returns the key of one of a day's rows. With an empty part, it is the prefix of them all.
+    pub(in crate::users) fn day_key(self, day: u32, part: &[u8]) -> Vec<u8> {
+        self.build_key(&[&day.to_be_bytes(), part])
+    }
+
+    /// Returns the day of a key of this kind, and the part that follows.
+    pub(in crate::users) fn read_day_part(self, key: &[u8]) -> Option<(u32, &[u8])> {
+        let (day, part) = self.strip_prefix(key)?.split_first_chunk()?;
+        Some((u32::from_be_bytes(*day), part))
+    }
+
+    /// Returns the key of a row that has a name: an item, a file, a hash or a number.
+    pub(in crate::users) fn named_key(self, name: impl AsRef<[u8]>) -> Vec<u8> {
+        self.build_key(&[name.as_ref()])
+    }
+
+    /// Returns the name in a key of this kind, if it is a text.
+    pub(in crate::users) fn read_name(self, key: &[u8]) -> Option<&str> {
+        std::str::from_utf8(self.strip_prefix(key)?).ok()
     }
 }
 
 /// Returns the item of a counter's key.
 pub(in crate::users) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
-    let text = std::str::from_utf8(key.get(5..)?).ok()?;
-    (UsersRowKind::from_key(key)? == UsersRowKind::Counter).then(|| ItemId::new(text).ok())?
+    ItemId::new(UsersRowKind::Counter.read_name(key)?).ok()
 }
 
 /// Returns the key of a pair's counter. An id has no control characters, so a zero parts the two.
 pub(in crate::users) fn pair_key(one: &str, other: &str) -> Vec<u8> {
-    UsersRowKind::Pair
-        .row_key(DEFAULT_TENANT, &[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
+    UsersRowKind::Pair.build_key(&[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
 }
 
 /// Returns the items of a pair's key.
 pub(in crate::users) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
-    let (one, other) = std::str::from_utf8(key.get(5..)?).ok()?.split_once('\0')?;
+    let (one, other) = UsersRowKind::Pair.read_name(key)?.split_once('\0')?;
     Some([ItemId::new(one).ok()?, ItemId::new(other).ok()?])
 }
 
@@ -265,47 +305,57 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
 
 /// Returns the key of an erasure's row, by the hash of the receipt's id.
 pub(in crate::users) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
-    UsersRowKind::Erasure.row_key(DEFAULT_TENANT, &[receipt])
+    UsersRowKind::Erasure.named_key(receipt)
 }
 
 /// Returns the key of the heads of a log's file.
 pub(in crate::users) fn log_head_key(file: &str) -> Vec<u8> {
-    UsersRowKind::LogHead.row_key(DEFAULT_TENANT, &[file.as_bytes()])
+    UsersRowKind::LogHead.named_key(file)
 }
 
 /// Returns the key of a statement in the domain's order.
 pub(in crate::users) fn statement_key(number: u64) -> Vec<u8> {
-    UsersRowKind::Statement.row_key(DEFAULT_TENANT, &[&number.to_be_bytes()])
+    UsersRowKind::Statement.named_key(number.to_be_bytes())
 }
 
 /// Returns the key of a mark. Marks are deleted with their day.
 pub(in crate::users) fn mark_key(day: u32, mark: &[u8]) -> Vec<u8> {
-    UsersRowKind::Mark.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), mark])
+    UsersRowKind::Mark.day_key(day, mark)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use bailiwick_testseed::properties::*;
 
     use super::*;
 
-    #[test]
-    fn kinds_have_letters_of_their_own() {
-        let letters: BTreeSet<u8> = UsersRowKind::ALL.iter().map(|kind| *kind as u8).collect();
-        assert_eq!(letters.len(), UsersRowKind::ALL.len());
-        for kind in UsersRowKind::ALL {
-            assert_eq!(UsersRowKind::from_key(&kind.row_key(0, &[b"x"])), Some(kind));
+    proptest! {
+        #[test]
+        fn no_key_is_of_two_kinds_whatever_its_parts(text in "[a-z\\x00]{0,6}|.{0,40}", user: [u8; 32], day: u32) {
+            let (user, part) = (UserKey::from_bytes(user), text.as_bytes());
+            for kind in UsersRowKind::ALL {
+                let [of_user, of_day, named] =
+                    [kind.user_part_key(&user, part), kind.day_key(day, part), kind.named_key(&text)];
+                prop_assert!(kind.read_user_part(&of_user) == Some((user, part)));
+                prop_assert_eq!(kind.read_day_part(&of_day), Some((day, part)));
+                prop_assert_eq!(kind.read_name(&named), Some(text.as_str()));
+                for key in [of_user, of_day, named] {
+                    prop_assert_eq!(UsersRowKind::from_key(&key), Some(kind));
+                    let scans = UsersRowKind::ALL.into_iter().filter(|it| key.starts_with(&it.prefix()));
+                    prop_assert_eq!(Vec::from_iter(scans), [kind]);
+                }
+            }
         }
-        assert_eq!(UsersRowKind::from_key(b"?"), None);
     }
 
     #[test]
     fn a_counter_key_names_its_item() {
-        let key = UsersRowKind::Counter.row_key(0, &[b"318"]);
+        let key = UsersRowKind::Counter.named_key("318");
         assert_eq!(
             counter_key_to_item(&key).map(|i| i.as_str().to_owned()).as_deref(),
             Some("318")
         );
-        assert_eq!(counter_key_to_item(&UsersRowKind::ItemUser.row_key(0, &[b"318"])), None);
+        assert_eq!(counter_key_to_item(&UsersRowKind::ItemUser.named_key("318")), None);
+        assert_eq!(UsersRowKind::from_key(b"?"), None);
     }
 }

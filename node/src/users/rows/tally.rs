@@ -5,7 +5,6 @@ use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, TallyRow};
 use prost::Message as _;
 
 use super::schema::{FORMAT, UsersRowKind};
-use crate::crypto::DEFAULT_TENANT;
 
 /// One stored cell.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -39,18 +38,18 @@ impl StoredTally {
 
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.
 pub(in crate::users) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
-    UsersRowKind::Tally.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), &cell.encode_to_vec()])
+    UsersRowKind::Tally.day_key(day, &cell.encode_to_vec())
 }
 
 /// Returns the cell of a key, with its day.
 pub(in crate::users) fn tally_key_to_cell(key: &[u8]) -> Option<ListLabel> {
-    let (day, cell) = key.get(5..)?.split_first_chunk()?;
-    Some(ListLabel { day: u32::from_be_bytes(*day), ..ListLabel::decode(cell).ok()? })
+    let (day, cell) = UsersRowKind::Tally.read_day_part(key)?;
+    Some(ListLabel { day, ..ListLabel::decode(cell).ok()? })
 }
 
 /// Returns the key of a cell of the census. With an empty label, it is the start of a day's keys.
 pub(in crate::users) fn census_key(day: u32, label: &CensusLabel) -> Vec<u8> {
-    UsersRowKind::Census.row_key(DEFAULT_TENANT, &[&day.to_be_bytes(), &label.encode_to_vec()])
+    UsersRowKind::Census.day_key(day, &label.encode_to_vec())
 }
 
 /// Returns the row of a cell of the census.

@@ -15,14 +15,14 @@ use super::event::UserEvent;
 use super::outcome::CommandRefusal;
 use super::row_cipher::RowCipher;
 use super::schema::{FORMAT, UsersRowKind, mark_key};
-use crate::crypto::{DEFAULT_TENANT, DataKey, SealError, UserKey};
+use crate::crypto::{DataKey, SealError, UserKey};
 
 /// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
 const MARKED_EVENT_AGE_MS_MAX: i64 = 2 * DAY_MS;
 
 /// Returns the key of a user's tombstone.
 pub(in crate::users) fn tombstone_key(user: &UserKey) -> Vec<u8> {
-    UsersRowKind::Tombstone.user_row_key(DEFAULT_TENANT, user)
+    UsersRowKind::Tombstone.user_row_key(user)
 }
 
 /// The record of a user's last erasure. It is empty for a user who was never erased.

@@ -35,12 +35,12 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     aggregate(&mut replica, "bob", &like, NOW).unwrap();
     assert_eq!(replica.popularity.top_items(2, 9).len(), 1, "two people on one day");
     assert!(replica.popularity.top_items(3, 9).is_empty());
-    let salt = replica.reader().get(&UsersRowKind::Salt.row_key(0, &[])).unwrap().unwrap();
+    let salt = replica.reader().get(&UsersRowKind::Salt.prefix()).unwrap().unwrap();
     let old_marks: Vec<_> = replica.all_rows().into_iter().map(|row| row.key).collect();
 
     let tomorrow = NOW.plus_ms(DAY_MS);
     assert_eq!(aggregate(&mut replica, "alice", &like, tomorrow).unwrap().accepted, 1);
-    let new_salt = replica.reader().get(&UsersRowKind::Salt.row_key(0, &[])).unwrap().unwrap();
+    let new_salt = replica.reader().get(&UsersRowKind::Salt.prefix()).unwrap().unwrap();
     assert_ne!(salt, new_salt);
     let left = replica.all_rows();
     let is_old = |key: &Bytes| {

@@ -136,7 +136,7 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     replica.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
-    if written_by >= LogVersion::ELEVENTH {
+    if written_by >= LogVersion::TWELFTH {
         let guests = vec![test_user_key("guest").as_bytes().to_vec()];
         let merged = MergedRow { guests, ..MergedRow::default() };
         let command = replica.builder.record_merge(&replica.reader(), &alice, merged, NOW.into());

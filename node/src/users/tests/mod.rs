@@ -246,7 +246,7 @@ fn another_persons_row_does_not_open() {
     let (alice, bob) = (test_user_key("alice"), test_user_key("bob"));
     // A thief with a disk, or a bug, moves alice's rows under bob's key.
     let reader = replica.reader();
-    let key = reader.get(&UsersRowKind::Key.user_row_key(0, &alice)).unwrap().unwrap();
+    let key = reader.get(&UsersRowKind::Key.user_row_key(&alice)).unwrap().unwrap();
     let wrapped = RowCipher::decode_wrapped_key(&key).unwrap();
     assert!(replica.cipher.unwrap_data_key(&alice, &wrapped).is_ok());
     let moved = replica.cipher.unwrap_data_key(&bob, &wrapped).unwrap_err();
@@ -262,7 +262,7 @@ fn another_persons_row_does_not_open() {
             .is_ok()
     };
     assert!(open(&bucket));
-    assert!(!open(&UsersRowKind::Consent.user_row_key(0, &alice)));
+    assert!(!open(&UsersRowKind::Consent.user_row_key(&alice)));
     assert!(!open(&rows::bucket::bucket_key(&bob, u64::MAX)));
 }
 
@@ -449,8 +449,9 @@ fn an_invented_item_gets_no_counter() {
 fn one_person_can_not_fill_the_disk() {
     let mut replica = UsersReplica::new();
     let alice = test_user_key("alice");
-    let key =
-        |number: u8| UsersRowKind::Event.row_key(0, &[alice.as_bytes(), &[0, 3], &[number; 14]]);
+    let key = |number: u8| {
+        UsersRowKind::Event.user_part_key(&alice, &[&[0, 3][..], &[number; 14]].concat())
+    };
     let record = |replica: &UsersReplica, who: &str| {
         let (reader, who) = (replica.reader(), test_user_key(who));
         let (like, counting) = ([test_event("1", "318", "like")], CountingPolicy::Counted);

@@ -150,7 +150,7 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
 fn an_unreadable_user_stops_neither_the_scan_nor_the_expiry_of_others() {
     let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
     people.iter().for_each(|who| record_a_year(&mut replica, who, 5));
-    replica.put_rows([UsersRowKind::Key.user_row_key(0, &test_user_key("bert"))]);
+    replica.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
     let (reader, cipher) = (replica.reader(), Arc::clone(&replica.cipher));
     let mut scan = read::UserScan::new(&reader, &cipher, None);
     let read = std::iter::from_fn(|| scan.read_next(|_| Ok(())).unwrap()).count();
