@@ -61,6 +61,16 @@ fn is_founded(group: &RaftGroup, statuses: &PeerStatuses) -> bool {
     statuses.latest_hellos().values().any(|(_, hello, _)| hello.groups.contains(&id))
 }
 
+/// Returns whether the peers have registered a node of the group's domain that has not said hello. It may have joined
+/// after this node's seeds were written, and hold the group.
+fn awaits_holder(group: &RaftGroup, own: &NodeId, statuses: &PeerStatuses) -> bool {
+    let hellos = statuses.latest_hellos();
+    let registered = hellos.values().flat_map(|(_, hello, _)| hello.peer_addresses.keys());
+    registered.flat_map(|node| node.parse::<NodeId>()).any(|node| {
+        group.id().pinned_to() == Some(&node.domain) && node != *own && !hellos.contains_key(&node)
+    })
+}
+
 async fn bootstrap_group(group: &RaftGroup, plan: impl Fn(&RaftGroup) -> BootstrapRole) {
     loop {
         if group.raft().is_initialized().await.unwrap_or(false) {
@@ -81,14 +91,14 @@ async fn bootstrap_group(group: &RaftGroup, plan: impl Fn(&RaftGroup) -> Bootstr
 enum BootstrapRole {
     /// This node initializes the group with these voters.
     Founder(BTreeMap<u64, GroupMember>),
-    /// Some seeds have not answered yet.
+    /// Some seeds, or other nodes of the domain, have not answered yet.
     Undecided,
     /// Another node initializes the group, or has done so.
     Joiner,
 }
 
 /// The first by name of the voters that placement wants founds a group, once every seed has answered and none has it.
-/// A wiped node finds seeds that have the group, so it founds no second one.
+/// A wiped node finds peers that have the group, so it founds no second one.
 fn initial_members(
     group: &RaftGroup,
     own: &GroupMember,
@@ -100,7 +110,7 @@ fn initial_members(
     if is_founded(group, statuses) {
         return BootstrapRole::Joiner;
     }
-    if !have_seeds_answered {
+    if !have_seeds_answered || awaits_holder(group, &own.node_id(), statuses) {
         return BootstrapRole::Undecided;
     }
     let peers = hellos.values().map(|(site, hello, _)| {
