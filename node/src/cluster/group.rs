@@ -23,6 +23,7 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::freshness::Freshness;
+use super::lag::LagNotes;
 use super::pulse::pulse_of;
 use super::wire;
 use crate::environment::Clock;
@@ -112,6 +113,7 @@ pub struct RaftGroup {
     proposal_check: ProposalCheck,
     clock: Clock,
     pub(super) freshness: Freshness,
+    pub(super) lag: LagNotes,
 }
 
 impl RaftGroup {
@@ -127,7 +129,17 @@ impl RaftGroup {
         clock: Clock,
     ) -> Self {
         let (reader, freshness) = (state_machine.reader(), Freshness::new(Arc::clone(&clock)));
-        Self { id, raft, state_machine, reader, mesh, proposal_check, clock, freshness }
+        Self {
+            id,
+            raft,
+            state_machine,
+            reader,
+            mesh,
+            proposal_check,
+            clock,
+            freshness,
+            lag: LagNotes::default(),
+        }
     }
 
     /// The group's id.

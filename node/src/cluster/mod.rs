@@ -9,6 +9,7 @@ mod groups;
 mod handover;
 mod hello;
 mod holders;
+mod lag;
 mod membership;
 mod pulse;
 mod reads;

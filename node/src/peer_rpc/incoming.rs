@@ -98,8 +98,9 @@ impl GroupEntrance {
 
     fn read_append(&self, body: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Failure> {
         let request = AppendEntriesRequest::<TypeConfig>::decode(body).map_err(codec_failure)?;
-        self.check_vote(&request.vote)?;
-        self.gate.check_entries(&self.group, &self.from, &request)?;
+        self.check_vote(&request.vote)
+            .and_then(|()| self.gate.check_entries(&self.group, &self.from, &request))
+            .inspect_err(|failure| self.group.note_refused_entries(&self.from, failure))?;
         // A former leader that still sends must not keep this replica from electing.
         if self.group.raft().metrics().borrow_watched().vote <= request.vote {
             self.group.hear_leader();
@@ -221,9 +222,22 @@ impl PeerRpcHandler {
         from: &VerifiedPeer,
         target: &RpcTarget,
         tx: &mut AnySender,
-        mut rx: FrameReceiver,
+        rx: FrameReceiver,
     ) -> Result<(), Failure> {
         let entrance = self.find_entrance(from, target)?;
+        let group = Arc::clone(&entrance.group);
+        let installed = self.install_snapshot(entrance, rx).await;
+        group.note_snapshot_end(&from.node_id(), installed.as_ref().err());
+        let frame = GroupFrame::new(group.id(), installed?);
+        frame.send(tx).await.map_err(|error| Failure::new(error.kind(), error.to_string()))
+    }
+
+    /// Receives a snapshot, checks it and installs it. Returns Raft's answer.
+    async fn install_snapshot(
+        &self,
+        entrance: GroupEntrance,
+        mut rx: FrameReceiver,
+    ) -> Result<Bytes, Failure> {
         let group = &Arc::clone(&entrance.group);
         let short = || invalid_failure(&"the transfer ended early");
         let vote = receive_frame(&mut rx).await?.ok_or_else(short)?;
@@ -239,7 +253,10 @@ impl PeerRpcHandler {
             header.sha256.try_into().map_err(|_| invalid_failure(&"the hash is not 32 bytes"))?;
         let mut receiver =
             group.state_machine().receive_snapshot(header.length).map_err(storage_failure)?;
+        let mut received = 0;
         while let Some(chunk) = receive_frame(&mut rx).await? {
+            received += chunk.len() as u64;
+            group.note_snapshot_bytes(&entrance.from, received, header.length);
             receiver =
                 run_blocking(group, move || receiver.write(&chunk).map(|()| receiver)).await?;
         }
@@ -250,10 +267,7 @@ impl PeerRpcHandler {
         };
         let snapshot = run_blocking(group, finish).await??;
         let installed = group.raft().install_full_snapshot(vote, snapshot).await;
-        let answer =
-            installed.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
-        let frame = GroupFrame::new(group.id(), answer.encode());
-        frame.send(tx).await.map_err(|error| Failure::new(error.kind(), error.to_string()))
+        Ok(installed.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?.encode())
     }
 }
 

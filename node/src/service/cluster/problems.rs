@@ -25,6 +25,10 @@ fn is_behind(group: &RaftGroup) -> bool {
     group.staleness().is_none_or(|age| age > CATCH_UP_AGE_MAX)
 }
 
+fn describe_lag(group: &RaftGroup) -> String {
+    format!("group {} has not caught up: {}", group.id(), group.explain_lag())
+}
+
 impl ClusterService {
     /// Returns all that is wrong with this node.
     #[must_use]
@@ -74,10 +78,16 @@ impl ClusterService {
     }
 
     fn find_cut_problems(&self) -> Vec<NodeProblem> {
-        let behind =
-            self.groups.iter().filter(|group| is_behind(group) && self.can_do_without(group));
-        let behind = behind.map(|group| {
-            format!("group {} has no majority here, and is served as it last was; if its other nodes run, open the UDP ports (7000) both ways", group.id())
+        let behind = self.groups.iter().filter(|group| is_behind(group)).filter_map(|group| {
+            let is_arriving = group.id().pinned_to().is_some() && !group.is_served();
+            match group.find_obstacle() {
+                Some(_) if is_arriving || self.can_do_without(&group) => Some(describe_lag(&group)),
+                None if self.can_do_without(&group) => Some(format!(
+                    "group {} has no majority here, and is served as it last was; if its other nodes run, open the UDP ports (7000) both ways",
+                    group.id()
+                )),
+                _ => None,
+            }
         });
         let view = self.control.view();
         let is_missing = |domain: &&DomainId| {
@@ -99,9 +109,9 @@ impl ClusterService {
             .groups
             .iter_served()
             .filter(|group| is_behind(group) && !self.can_do_without(group));
-        let mut found = Vec::from_iter(behind.map(|group| {
-            NodeProblem::blocking("groups", format!("group {} has not caught up", group.id()))
-        }));
+        let mut found = Vec::from_iter(
+            behind.map(|group| NodeProblem::blocking("groups", describe_lag(&group))),
+        );
         let (view, skew) = (self.control.view(), self.peer_statuses.median_clock_skew_ms());
         let own = self.context.identity.node_id();
         let mut peers = view.nodes.keys().filter(|node| **node != own).peekable();
