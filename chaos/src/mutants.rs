@@ -5,7 +5,9 @@ use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;
-use crate::sim::checks::{ACKNOWLEDGED_LAW, NEW_ID_EACH_STAY, OPERATORS_OBEYED, OWN_DOMAIN_ONLY};
+use crate::sim::checks::{
+    ACKNOWLEDGED_LAW, NEW_ID_EACH_STAY, OPERATORS_OBEYED, OWN_DOMAIN_ONLY, REBORN_EQUAL,
+};
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
 use crate::{ChaosError, power_loss, process_faults};
@@ -103,6 +105,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::ExpireEarly => (Scenario::Calm, "acknowledged survives"),
         Mutant::ReuseRaftId => (Scenario::Moves, NEW_ID_EACH_STAY),
         Mutant::LongLease => (Scenario::Alone, ACKNOWLEDGED_LAW),
+        Mutant::SharePrefix => (Scenario::Calm, REBORN_EQUAL),
         Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),
         Mutant::LeadWhileDrained
         | Mutant::KeepRemoved

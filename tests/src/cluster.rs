@@ -56,7 +56,7 @@ pub struct Cluster {
     pub(crate) namespaces: Vec<Netns>,
     pub(crate) settings: Vec<(String, String)>,
     // Held for their standard inputs: the cluster and the restarted nodes end when these are closed.
-    _keeper: Child,
+    keeper: Child,
     pub(crate) restarted_stdins: Mutex<Vec<ChildStdin>>,
 }
 
@@ -75,7 +75,24 @@ impl Cluster {
     pub fn start_with_settings(binary: &str, mode: ClusterMode, settings: &[(&str, &str)]) -> Self {
         let dir = create_scratch_dir();
         let state = dir.join("state");
-        Self::spawn_cluster(Path::new(binary), mode, dir, state, settings, Vec::new())
+        Self::spawn_cluster(Path::new(binary), mode, dir, state, settings, Vec::new(), &[])
+    }
+
+    /// As [`Cluster::start`] in one process, with further flags of `dev`.
+    #[must_use]
+    pub fn start_with_flags(binary: &str, flags: &[&str]) -> Self {
+        let (dir, mode) = (create_scratch_dir(), ClusterMode::SingleProcess);
+        let state = dir.join("state");
+        Self::spawn_cluster(Path::new(binary), mode, dir, state, &[PATIENT_ROUTERS], Vec::new(), flags)
+    }
+
+    /// Stops the cluster, and waits until it has ended.
+    ///
+    /// # Panics
+    /// If the system can't wait for it.
+    pub fn stop(&mut self) {
+        // The wait closes the keeper's standard input.
+        self.keeper.wait().unwrap();
     }
 
     /// As [`Cluster::start`], with a `state` folder that outlives the cluster. `settings` are environment variables.
@@ -97,6 +114,7 @@ impl Cluster {
             state.to_owned(),
             settings,
             Vec::new(),
+            &[],
         )
     }
 
@@ -119,6 +137,7 @@ impl Cluster {
             state.to_owned(),
             settings,
             namespaces,
+            &[],
         )
     }
 
@@ -129,11 +148,15 @@ impl Cluster {
         state: PathBuf,
         settings: &[(&str, &str)],
         namespaces: Vec<Netns>,
+        flags: &[&str],
     ) -> Self {
-        create_seeded_keys(&StateLayout::new(&state));
+        // A restore brings its own keys.
+        if !flags.contains(&"--restore") {
+            create_seeded_keys(&StateLayout::new(&state));
+        }
         let mut command = Command::new("sh");
         command.args(["-c", KEEPER_SCRIPT, "keeper"]).arg(&dir).arg(binary).args(["dev", "--dir"]);
-        command.arg(&state).args(["--base-port", "0", "--data", "none"]);
+        command.arg(&state).args(["--base-port", "0", "--data", "none"]).args(flags);
         // As in production, each process has a worker for every core.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         command.env("TOKIO_WORKER_THREADS", cores.to_string()).envs(settings.iter().copied());
@@ -156,7 +179,7 @@ impl Cluster {
                 .iter()
                 .map(|(name, value)| ((*name).into(), (*value).into()))
                 .collect(),
-            _keeper: keeper,
+            keeper,
             restarted_stdins: Mutex::default(),
         }
     }

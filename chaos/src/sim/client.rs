@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -21,6 +19,12 @@ pub struct SimResponse {
 }
 
 impl SimResponse {
+    /// Returns the response of a router that can't be reached.
+    #[must_use]
+    pub fn unreachable() -> Self {
+        Self { status: StatusCode::BAD_GATEWAY, body: Bytes::new() }
+    }
+
     /// Returns the message in the body, if the request succeeded.
     #[must_use]
     pub fn parse_body<T: DeserializeOwned>(&self) -> Option<T> {
@@ -86,11 +90,8 @@ impl SimClient {
             .header(http::header::AUTHORIZATION, &self.bearer)
             .header(http::header::CONTENT_TYPE, kind)
             .header(http::header::CONTENT_LENGTH, text.len())
-            .body(Body::from(text));
-        let request = request.unwrap_or_default();
-        let (head, body) = self.router.handle_request(request).await.into_parts();
-        let body = body.collect().await.map(|whole| whole.to_bytes()).unwrap_or_default();
-        SimResponse { status: head.status, body }
+            .body(text);
+        self.router.send(request.unwrap_or_default()).await
     }
 
     /// Sends a `GET` request.

@@ -86,7 +86,7 @@ fn create_clients(cluster: &SimCluster) -> Result<ClientTable, SimError> {
     let everybody = users.map(|name| (*name, USER_SCOPES)).chain([("operator", OPERATOR_SCOPES)]);
     let mut clients = Vec::new();
     for (name, scopes) in everybody {
-        let token = cluster.mint_token(name, HOME_JURISDICTION, scopes)?;
+        let token = cluster.tokens.mint(name, HOME_JURISDICTION, scopes)?;
         for (domain, router) in &cluster.routers {
             clients.push((name.to_owned(), domain.clone(), SimClient::new(router, &token)));
         }

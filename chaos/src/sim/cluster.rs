@@ -19,7 +19,8 @@ use bailiwick_net::{ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig, StorageSettings};
 use bailiwick_node::crypto::{SecretKey, keys};
-use bailiwick_node::learning::LearningSettings;
+use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
+use bailiwick_raft::types::LogVersion;
 use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
 use bailiwick_testkit::network::{LinkFaults, SimNetwork};
 use base64::Engine as _;
@@ -29,7 +30,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
 use super::SimError;
-use super::node::{BEGIN_MS, SimNode, SimNodeSetup};
+use super::node::{BEGIN_MS, SimNode, SimNodeSetup, read_clock};
 use super::router::EmbeddedRouter;
 use super::scenario::Scenario;
 use super::staff::first_keys;
@@ -51,6 +52,10 @@ pub const NODES: [(&str, &str, &str); 7] = [
 /// The nodes that `eu` also has where its groups move.
 const MORE_NODES: [(&str, &str, &str); 2] =
     [("eu-north-4", "eu", "eu-north"), ("eu-south-5", "eu", "eu-south")];
+
+/// The nodes that join `in` after the faults. Its only node could not lose its disk without them.
+const SPARE_NODES: [(&str, &str, &str); 2] =
+    [("in-west-2", "in", "in-west"), ("in-south-3", "in", "in-south")];
 
 fn list_nodes(
     scenario: Scenario,
@@ -79,7 +84,7 @@ const PACKS: [(&str, &str, &str); 7] =
 const CLUSTER: &str = "sim";
 pub(super) const ISSUER: &str = "sim";
 const AUDIENCE: &str = "bailiwick";
-const APP: &str = "demo";
+pub(super) const APP: &str = "demo";
 /// The kind of service for which the pack of the EU sets a share of local items.
 const SERVICE: Service = Service::VideoOnDemand;
 const TOKEN_LIFE_S: u64 = 3600;
@@ -100,6 +105,8 @@ pub struct SimCluster {
     pub trace: SimTrace,
     /// The nodes, by name.
     pub nodes: BTreeMap<NodeName, SimNode>,
+    /// The nodes that have not joined yet.
+    pub spare_nodes: Vec<SimNode>,
     /// The routers, by domain.
     pub routers: BTreeMap<String, Arc<EmbeddedRouter>>,
     /// The links between all processes.
@@ -108,8 +115,15 @@ pub struct SimCluster {
     pub leak_detector: Arc<LeakDetector>,
     /// The tasks of routers and observers.
     pub tasks: TaskSupervisor,
-    minter: TokenMinter,
+    /// The start of the run.
+    pub began: Instant,
+    /// The issuer of all tokens.
+    pub tokens: SimTokens,
 }
+
+/// The issuer of a simulation's tokens. Clones share it.
+#[derive(Clone)]
+pub struct SimTokens(Arc<TokenMinter>);
 
 fn parse_node_name(text: &str) -> Result<NodeName, SimError> {
     text.parse().map_err(SimError::from_error)
@@ -198,7 +212,11 @@ impl SimEnvironment {
             state_cache_bytes: Some(STATE_CACHE_BYTES),
             snapshot_every: SNAPSHOT_EVERY,
             log_segment_bytes: SEGMENT_BYTES,
-            learning: LearningSettings::default(),
+            // The shop starts short runs. An automatic one would have all rounds.
+            learning: LearningSettings {
+                schedule: RetrainingSchedule::NEVER,
+                ..Default::default()
+            },
             ranking: RankingConfig::default(),
             cluster: bailiwick_node::config::ClusterSettings {
                 finalize_upgrades: true,
@@ -213,7 +231,7 @@ impl SimEnvironment {
             edge_address: edge_address(at),
             config,
             bundle,
-            begins_with_first_release: false,
+            first_log_version: LogVersion::NEWEST,
         })
     }
 }
@@ -259,43 +277,12 @@ fn edge_address(at: u8) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, at + 1)), 7001)
 }
 
-impl SimCluster {
-    /// Creates a cluster in the empty folder `root`. Its nodes do not run yet.
-    ///
-    /// # Errors
-    /// [`SimError`] if a file can't be written.
-    pub fn new(seed: u64, scenario: Scenario, root: &Path) -> Result<Self, SimError> {
-        let environment = SimEnvironment::create(root, seed, scenario)?;
-        let places = list_nodes(scenario)
-            .chain(ROUTERS)
-            .map(|(n, d, _)| Ok((parse_node_name(n)?, d.to_owned())));
-        let places: Result<BTreeMap<_, _>, SimError> = places.collect();
-        let leak_detector = Arc::new(LeakDetector::new(places?));
-        let net = SimNetwork::new(seed, LinkFaults::default());
-        let detector = Arc::clone(&leak_detector);
-        net.set_frame_tap(Box::new(move |from, to, bytes| {
-            detector.inspect_traffic(&from.name, &to.name, bytes)
-        }));
-        let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
-        let (trace, began) = (SimTrace::new(root), Instant::now());
-        let mut nodes = BTreeMap::new();
-        for (at, node) in (0..).zip(list_nodes(scenario)) {
-            let mut setup = environment.build_node_setup(at, node)?;
-            setup.begins_with_first_release = scenario == Scenario::Upgrade && at % 2 == 0;
-            let of = seed.wrapping_mul(0x9e37_79b9).wrapping_add(u64::from(at) << 32);
-            nodes.insert(parse_node_name(node.0)?, SimNode::new(setup, of, began, links.clone()));
-        }
-        let tasks = TaskSupervisor::new();
-        let routers = open_routers(&environment, &nodes, &links, began, &tasks)?;
-        let minter = environment.minter;
-        Ok(Self { seed, trace, nodes, routers, links, leak_detector, tasks, minter })
-    }
-
+impl SimTokens {
     /// Mints a token of an adult who uses a general app.
     ///
     /// # Errors
     /// [`SimError`] if a name is not valid.
-    pub fn mint_token(&self, subject: &str, home: &str, scopes: &str) -> Result<String, SimError> {
+    pub fn mint(&self, subject: &str, home: &str, scopes: &str) -> Result<String, SimError> {
         let scopes: Result<_, _> = scopes.split_whitespace().map(str::parse).collect();
         let token = NewToken {
             subject: subject.parse::<Subject>().map_err(SimError::from_error)?,
@@ -307,7 +294,60 @@ impl SimCluster {
             lifetime_s: TOKEN_LIFE_S,
         };
         let begins = UnixMillis(BEGIN_MS - TOKEN_BEGINS_S * 1000);
-        self.minter.mint(&token, begins).map_err(SimError::from_error)
+        self.0.mint(&token, begins).map_err(SimError::from_error)
+    }
+}
+
+impl SimCluster {
+    /// Creates a cluster in the empty folder `root`. Its nodes do not run yet.
+    ///
+    /// # Errors
+    /// [`SimError`] if a file can't be written.
+    pub fn new(seed: u64, scenario: Scenario, root: &Path) -> Result<Self, SimError> {
+        let environment = SimEnvironment::create(root, seed, scenario)?;
+        let places = list_nodes(scenario)
+            .chain(SPARE_NODES)
+            .chain(ROUTERS)
+            .map(|(n, d, _)| Ok((parse_node_name(n)?, d.to_owned())));
+        let places: Result<BTreeMap<_, _>, SimError> = places.collect();
+        let leak_detector = Arc::new(LeakDetector::new(places?));
+        let net = SimNetwork::new(seed, LinkFaults::default());
+        let detector = Arc::clone(&leak_detector);
+        net.set_frame_tap(Box::new(move |from, to, bytes| {
+            detector.inspect_traffic(&from.name, &to.name, bytes)
+        }));
+        let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
+        let (trace, began) = (SimTrace::new(root), Instant::now());
+        let (mut nodes, mut spare_nodes) = (BTreeMap::new(), Vec::new());
+        for (at, place) in (0..).zip(list_nodes(scenario).chain(SPARE_NODES)) {
+            let mut setup = environment.build_node_setup(at, place)?;
+            let is_spare = SPARE_NODES.contains(&place);
+            if at % 2 == 0 && !is_spare {
+                setup.first_log_version = scenario.first_log_version();
+            }
+            let of = seed.wrapping_mul(0x9e37_79b9).wrapping_add(u64::from(at) << 32);
+            let node = SimNode::new(setup, of, began, links.clone());
+            if is_spare {
+                spare_nodes.push(node);
+            } else {
+                nodes.insert(node.name().clone(), node);
+            }
+        }
+        let tasks = TaskSupervisor::new();
+        let routers = open_routers(&environment, &nodes, &links, began, &tasks)?;
+        let tokens = SimTokens(Arc::new(environment.minter));
+        Ok(Self {
+            seed,
+            trace,
+            nodes,
+            spare_nodes,
+            routers,
+            links,
+            leak_detector,
+            tasks,
+            began,
+            tokens,
+        })
     }
 
     /// Returns the nodes of a domain.
@@ -331,10 +371,7 @@ fn open_routers(
     };
     let mut routers = BTreeMap::new();
     for (router, domain, location) in ROUTERS {
-        let clock = move || {
-            let passed = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);
-            UnixMillis(BEGIN_MS + passed)
-        };
+        let clock = move || read_clock(began);
         let tokens =
             TokenVerifier::open(environment.tokens.clone()).map_err(SimError::from_error)?;
         let parts = RouterParts {

@@ -3,8 +3,8 @@
 //!
 //! Hash maps, the polling order of `select!` and openraft's election timeouts get their randomness from the system.
 //! This binary has a symbol `getrandom`, which takes precedence over the one in libc. On a simulation thread it draws
-//! from the thread's seed. On other threads it asks the system as usual. `ring` asks the system without libc, so its
-//! randomness comes through [`bailiwick_node::environment::Environment::entropy`].
+//! from the thread's seed. On other threads it asks the system as usual. `ring` asks through `syscall`, so that symbol
+//! is replaced too. The ids and masks of training come that way.
 //!
 //! The symbol `clock_gettime` always returns the same time on a simulation thread. The product does not need it: it
 //! reads its own clock and tokio's, which is paused. But hyper writes the time of day into every answer, and h2
@@ -44,21 +44,55 @@ fn is_seeded() -> bool {
 
 #[allow(unsafe_code)] // the only place that replaces functions of libc
 mod kernel {
-    use std::ffi::{c_int, c_uint, c_void};
+    use std::ffi::{c_int, c_long, c_uint, c_void};
+    use std::sync::atomic::{AtomicPtr, Ordering};
 
     use rustix::time::ClockId;
 
+    /// A system call has at most six arguments. On Linux, a variadic call passes them as this signature does.
+    type SystemCall =
+        unsafe extern "C" fn(c_long, usize, usize, usize, usize, usize, usize) -> c_long;
+
+    /// Returns libc's own `syscall`. A lock here would call that function.
+    fn find_system_call() -> SystemCall {
+        static FOUND: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+        if FOUND.load(Ordering::Relaxed).is_null() {
+            // SAFETY: the name ends with a zero.
+            FOUND.store(
+                unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) },
+                Ordering::Relaxed,
+            );
+        }
+        // SAFETY: libc has this symbol, and it is that function.
+        unsafe { std::mem::transmute::<*mut c_void, SystemCall>(FOUND.load(Ordering::Relaxed)) }
+    }
+
     /// Replaces libc's function of the same name.
     #[unsafe(no_mangle)]
-    extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
-        if length > 0 {
-            // SAFETY: the contract of getrandom(2): the caller owns `length` writable bytes at `buffer`. They are
-            // plain bytes, and nothing else borrows them during the call.
-            let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
+    extern "C" fn syscall(
+        number: c_long,
+        first: usize,
+        second: usize,
+        third: usize,
+        fourth: usize,
+        fifth: usize,
+        sixth: usize,
+    ) -> c_long {
+        if number == libc::SYS_getrandom && second > 0 {
+            // SAFETY: the contract of getrandom(2): the caller owns `second` writable bytes at `first`. They are plain
+            // bytes, and nothing else borrows them during the call.
+            let bytes = unsafe { std::slice::from_raw_parts_mut(first as *mut u8, second) };
             if super::fill_seeded(bytes) {
-                return isize::try_from(length).unwrap_or(isize::MAX);
+                return c_long::try_from(second).unwrap_or(c_long::MAX);
             }
         }
+        // SAFETY: the replaced function, with the caller's own arguments.
+        unsafe { find_system_call()(number, first, second, third, fourth, fifth, sixth) }
+    }
+
+    /// Replaces libc's function of the same name, which would not call [`syscall`].
+    #[unsafe(no_mangle)]
+    extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
         // SAFETY: the system call that the replaced function makes, with the caller's own arguments.
         let got = unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) };
         isize::try_from(got).unwrap_or(-1)
@@ -111,14 +145,15 @@ impl EntropySource for SeededEntropy {
 mod tests {
     use super::*;
 
-    /// Returns what a new thread draws from the system's generator, and from the keys of a hash map.
-    fn drawn(seed: Option<u64>) -> (u64, u64) {
+    /// Returns what a new thread draws from the system's generator, from the keys of a hash map, and from `ring`.
+    fn drawn(seed: Option<u64>) -> (u64, u64, Option<(String, Vec<u8>)>) {
         let thread = std::thread::spawn(move || {
             if let Some(seed) = seed {
                 seed_thread(seed);
             }
             use std::hash::BuildHasher as _;
-            (rand::random(), std::hash::RandomState::new().hash_one(1))
+            let key = bailiwick_auth::generate_server_key(&"eu".parse().unwrap());
+            (rand::random(), std::hash::RandomState::new().hash_one(1), key)
         });
         thread.join().unwrap()
     }
@@ -128,6 +163,6 @@ mod tests {
         assert_eq!(drawn(Some(7)), drawn(Some(7)));
         assert_ne!(drawn(Some(7)), drawn(Some(8)));
         let (one, other) = (drawn(None), drawn(None));
-        assert!(one.0 != other.0 && one.1 != other.1);
+        assert!(one.0 != other.0 && one.1 != other.1 && one.2 != other.2);
     }
 }

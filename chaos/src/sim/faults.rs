@@ -7,6 +7,7 @@ mod long_cut;
 mod missed_members;
 mod network;
 mod operations;
+mod rebirth;
 mod rogue;
 
 use std::sync::Arc;
@@ -259,10 +260,7 @@ impl FaultInjector {
     }
 
     async fn upgrade_node(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
-        let is_old = |node: &&SimNode| node.log_version() == LogVersion::FIRST;
-        let old: Vec<NodeName> =
-            cluster.nodes.values().filter(is_old).map(|node| node.name().clone()).collect();
-        match old.choose(&mut self.dice).cloned() {
+        match cluster.list_old_nodes().choose(&mut self.dice).cloned() {
             Some(name) => self.restart(cluster, name).await,
             None => self.restart_node(cluster).await,
         }
@@ -336,6 +334,12 @@ impl SimCluster {
             .iter()
             .filter_map(|(name, domain, _)| Some((name.parse().ok()?, (*domain).to_owned())));
         nodes.chain(routers).collect()
+    }
+
+    /// Returns the nodes that run an earlier release.
+    fn list_old_nodes(&self) -> Vec<NodeName> {
+        let old = self.nodes.values().filter(|node| node.log_version() < LogVersion::NEWEST);
+        old.map(|node| node.name().clone()).collect()
     }
 
     /// Returns whether both are nodes, and neither is a router.

@@ -15,6 +15,8 @@ pub mod router;
 pub mod run;
 pub mod scenario;
 pub mod seeds;
+pub mod shop;
+pub mod shop_host;
 pub mod staff;
 pub mod tap;
 pub mod trace;

@@ -47,6 +47,11 @@ const REAL_RETRY: Duration = Duration::from_millis(2);
 /// in a simulation no process ends that would.
 const TAKE_OVER_RETRY: usize = 250;
 
+/// Returns the time of a right clock, in a simulation that started at `began`.
+pub(super) fn read_clock(began: Instant) -> UnixMillis {
+    UnixMillis(BEGIN_MS).plus_ms(i64::try_from(began.elapsed().as_millis()).unwrap_or_default())
+}
+
 /// The data that a node loses when its power fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataLoss {
@@ -70,8 +75,8 @@ pub struct SimNodeSetup {
     pub config: NodeConfig,
     /// The domains that it trusts, with their keys.
     pub bundle: Arc<TrustBundle>,
-    /// Whether it applies only what the first release can, until its first restart.
-    pub begins_with_first_release: bool,
+    /// The newest log version that it applies until its first restart.
+    pub first_log_version: LogVersion,
 }
 
 /// A node, running or not.
@@ -194,21 +199,15 @@ impl SimNode {
         ChaCha8Rng::seed_from_u64(self.seed ^ (self.start_count << 8) ^ what)
     }
 
-    /// Returns the newest log version that it applies. A restart upgrades a node of the first release.
+    /// Returns the newest log version that it applies. A restart upgrades a node of an earlier release.
     #[must_use]
     pub fn log_version(&self) -> LogVersion {
-        match self.start_count <= 1 && self.plan.begins_with_first_release {
-            true => LogVersion::FIRST,
-            false => LogVersion::NEWEST,
-        }
+        if self.start_count <= 1 { self.plan.first_log_version } else { LogVersion::NEWEST }
     }
 
     fn build_environment(&self) -> Environment {
         let (began, skew) = (self.began, Arc::clone(&self.skew_ms));
-        let clock = move || {
-            let passed = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);
-            UnixMillis(BEGIN_MS + passed + skew.load(Ordering::Relaxed))
-        };
+        let clock = move || read_clock(began).plus_ms(skew.load(Ordering::Relaxed));
         let (dice, slow) = (Mutex::new(self.rng_for(1)), Arc::clone(&self.slow_us));
         let pace = move || {
             let mut dice = dice.lock();
@@ -303,7 +302,9 @@ impl SimNode {
         let serving = Server::builder().add_routes(core.services().build_routes());
         let serving = serving.serve_with_incoming(ReceiverStream::new(accepted));
         tasks.spawn_cancellable("edge", async move { drop(serving.await) });
-        let listener = Listener { name: self.name().clone(), accepts, tasks: tasks.child("wires") };
+        let operator = Arc::downgrade(&core.services().operator);
+        let listener =
+            Listener { name: self.name().clone(), accepts, operator, tasks: tasks.child("wires") };
         self.links.add_listener(self.plan.edge_address, listener);
     }
 

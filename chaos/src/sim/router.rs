@@ -3,8 +3,11 @@
 use axum::body::Body;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_router::{ReadinessCheck, Router, RouterParts};
-use http::{Request, Response};
+use http::Request;
+use http_body_util::BodyExt as _;
 use tower::ServiceExt as _;
+
+use super::client::SimResponse;
 
 /// A router that answers requests as its public port would.
 pub struct EmbeddedRouter {
@@ -21,11 +24,11 @@ impl EmbeddedRouter {
     }
 
     /// Answers one request.
-    pub async fn handle_request(&self, request: Request<Body>) -> Response<Body> {
-        match self.routes.clone().oneshot(request).await {
-            Ok(response) => response,
-            Err(never) => match never {},
-        }
+    pub async fn send(&self, request: Request<String>) -> SimResponse {
+        let Ok(response) = self.routes.clone().oneshot(request.map(Body::from)).await;
+        let (head, body) = response.into_parts();
+        let body = body.collect().await.map(|whole| whole.to_bytes()).unwrap_or_default();
+        SimResponse { status: head.status, body }
     }
 
     /// The reasons why the router is not ready. Empty if it is ready.

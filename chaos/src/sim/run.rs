@@ -1,12 +1,13 @@
 //! One simulated run. A cluster starts, users act while faults happen, the cluster heals, and all promises are
-//! checked.
+//! checked. Last, nodes are reborn from snapshots.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cpu_time::ProcessTime;
-use futures::future::{OptionFuture, join3};
+use futures::future::{OptionFuture, join, join4};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -14,6 +15,8 @@ use super::checks::{ACKNOWLEDGED_LAW, erased, events, linearizable, pinned};
 use super::faults::{FaultInjector, normal_link_faults};
 use super::observe::{GroupObserver, PromiseViolation};
 use super::scenario::Scenario;
+use super::shop::{Shop, ShopTask};
+use super::shop_host::SimShopHost;
 use super::staff::SimStaff;
 use super::{SimError, entropy};
 use crate::sim::checks::recovers;
@@ -42,6 +45,8 @@ pub struct SimOutcome {
     pub faults: u64,
     /// The number of acknowledgments, answers and operations that were checked.
     pub operations: u64,
+    /// The statuses of the shop's final answers, by the name of their route.
+    pub statuses: BTreeMap<String, BTreeSet<u16>>,
     /// The broken promises: name and description.
     pub violations: Vec<(String, String)>,
     /// The time from the end of the last fault until the cluster was healthy, in seconds.
@@ -94,7 +99,9 @@ async fn run_simulation(
     let mut cluster = SimCluster::new(seed, scenario, root)?;
     let observer = GroupObserver::new(cluster.trace.clone());
     let mut faults = FaultInjector::new(scenario, seed, observer.clone());
-    let checked = timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &observer, &mut faults)).await;
+    let shop = Shop::new(SimShopHost::new(&cluster), seed);
+    let checked =
+        timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &shop, &observer, &mut faults)).await;
     let late = || Err(SimError::Component(format!("it hangs after {} s", RUN_TIME_MAX.as_secs())));
     let checked = checked.unwrap_or_else(|_| late());
     let CheckResult { mut found, operations, heal } = checked.unwrap_or_else(|error| {
@@ -105,7 +112,7 @@ async fn run_simulation(
             heal: Duration::ZERO,
         }
     });
-    found.extend(observer.violations());
+    found.extend(shop.list_wrong_refusals().into_iter().chain(observer.violations()));
     let (frames, bytes, digest) = cluster.leak_detector.summarize_traffic();
     cluster.trace.add_line(format_args!("{frames} frames, {bytes} bytes, digest {digest}"));
     found.iter().for_each(|(name, words)| {
@@ -116,6 +123,7 @@ async fn run_simulation(
         seed,
         faults: faults.count,
         operations,
+        statuses: shop.list_statuses(),
         violations: found.into_iter().map(|(name, words)| (name.to_owned(), words)).collect(),
         heal_s: heal.as_secs_f64(),
         virtual_s: began.elapsed().as_secs_f64(),
@@ -134,6 +142,7 @@ struct CheckResult {
 
 async fn play_scenario(
     cluster: &mut SimCluster,
+    shop: &Shop<SimShopHost>,
     observer: &GroupObserver,
     faults: &mut FaultInjector,
 ) -> Result<CheckResult, SimError> {
@@ -156,15 +165,24 @@ async fn play_scenario(
         _ => None,
     };
     let governing = OptionFuture::from(staff.as_ref().map(|staff| staff.run(&is_stopped)));
+    // An attack must change nothing in `control`, so staff wait for its end.
+    let (early_staff, late_staff) = match faults.scenario() {
+        Scenario::Authority => (&[][..], &ShopTask::OF_STAFF[..]),
+        _ => (&ShopTask::OF_STAFF[..], &[][..]),
+    };
+    let selling = join(shop.run(&ShopTask::OF_APPS, 1), shop.run(early_staff, 1));
     let wrong = async {
         let injected = faults.run(cluster).await;
         sleep(LOAD_AFTER_FAULTS).await;
         workload.stop();
+        shop.close();
         is_stopped.store(true, Ordering::Relaxed);
         injected
     };
-    let (injected, (), governed) = join3(wrong, acting.run_until_stopped(), governing).await;
+    let (injected, (), governed, _) =
+        join4(wrong, acting.run_until_stopped(), governing, selling).await;
     injected?;
+    shop.run(late_staff, 1).await;
     match governed {
         Some(Ok(answers)) => {
             cluster.trace.add_line(format_args!("{answers} answers under a new law"))
@@ -174,7 +192,24 @@ async fn play_scenario(
     }
     faults.restart_crashed(cluster).await?;
     cluster.trace.add_line("HEALING");
-    Ok(check_promises(cluster, &workload, faults.scenario()).await)
+    let mut checked = check_promises(cluster, &workload, faults.scenario()).await;
+    checked.found.extend(end_with_rebirth(cluster, shop, faults).await?);
+    checked.found.extend(pinned::check(cluster, &workload.ledger.lock_entries()));
+    Ok(checked)
+}
+
+/// Returns the shop's writes that the faults or the rebirth have lost.
+async fn end_with_rebirth(
+    cluster: &mut SimCluster,
+    shop: &Shop<SimShopHost>,
+    faults: &mut FaultInjector,
+) -> Result<Vec<PromiseViolation>, SimError> {
+    pinned::inspect_disks(cluster);
+    cluster.trace.add_line("REBIRTH");
+    faults.rebirth_nodes(cluster).await?;
+    cluster.trace.add_line("REBORN");
+    faults.restart_crashed(cluster).await?;
+    Ok(shop.find_lost_writes().await)
 }
 
 async fn wait_until_healthy(cluster: &SimCluster) -> Result<(), SimError> {
@@ -217,7 +252,6 @@ async fn check_promises(
     let wrong = linearizable::check(&histories);
     found.extend(wrong.into_iter().map(|words| ("histories are linearizable", words)));
     found.extend(entries.violations.iter().map(|words| text_to_violation(words)));
-    found.extend(pinned::check(cluster, &entries));
     let operations =
         entries.operation_count() + histories.values().map(|h| h.len() as u64).sum::<u64>();
     CheckResult { found, operations, heal }

@@ -1,5 +1,6 @@
 //! The scenarios. Each determines which faults a run draws, and how many.
 
+use bailiwick_raft::types::LogVersion;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -50,7 +51,7 @@ pub enum FaultKind {
     BitRot,
     /// A leader tries to add a node of another domain to its group.
     MemberAbroad,
-    /// A node that runs the first release is stopped, and started with this one.
+    /// A node that runs an earlier release is stopped, and started with this one.
     Upgrade,
     /// A node with a true certificate and the keys of its domain tries to speak for another domain.
     RogueNode,
@@ -89,6 +90,8 @@ pub enum Scenario {
     Members,
     /// A rolling upgrade: some nodes begin with the rules of the first release.
     Upgrade,
+    /// The same from release 0.3, whose catalog keeps SKUs and the keys of domains together.
+    LateUpgrade,
     /// A node of one domain attacks the others, and a follower misses a change of members.
     Authority,
     /// Staff change the law during cut links, restarts and wrong clocks.
@@ -105,7 +108,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Calm,
         Self::Power,
         Self::Partitions,
@@ -120,6 +123,7 @@ impl Scenario {
         Self::Operations,
         Self::Moves,
         Self::Alone,
+        Self::LateUpgrade,
     ];
 
     /// Returns the scenario's name.
@@ -134,6 +138,7 @@ impl Scenario {
             Self::Clocks => "clocks",
             Self::Members => "members",
             Self::Upgrade => "upgrade",
+            Self::LateUpgrade => "late-upgrade",
             Self::Authority => "authority",
             Self::Law => "law",
             Self::Operations => "operations",
@@ -156,6 +161,16 @@ impl Scenario {
         Self::ALL.get(at).copied().unwrap_or(Self::Everything)
     }
 
+    /// Returns the log version with which every second node begins.
+    #[must_use]
+    pub fn first_log_version(self) -> LogVersion {
+        match self {
+            Self::Upgrade => LogVersion::FIRST,
+            Self::LateUpgrade => LogVersion::ELEVENTH,
+            _ => LogVersion::NEWEST,
+        }
+    }
+
     const fn fault_kinds(self) -> &'static [FaultKind] {
         use FaultKind as K;
         match self {
@@ -175,7 +190,9 @@ impl Scenario {
             ],
             Self::Clocks => &[K::Clock],
             Self::Members => &[K::Wipe, K::Restart, K::Isolate, K::MemberAbroad],
-            Self::Upgrade => &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate],
+            Self::Upgrade | Self::LateUpgrade => {
+                &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate]
+            }
             Self::Authority => &[K::RogueNode, K::MissedMembers],
             Self::Law => &[K::DomainCut, K::Deaf, K::SomeWays, K::PowerCut, K::Restart, K::Clock],
             Self::Operations => {
@@ -220,7 +237,7 @@ impl Scenario {
     /// Draws the number of faults in a run.
     pub fn draw_fault_count(self, dice: &mut ChaCha8Rng) -> u64 {
         match self {
-            Self::Upgrade => dice.random_range(5..9),
+            Self::Upgrade | Self::LateUpgrade => dice.random_range(5..9),
             Self::Authority | Self::Operations => 2,
             Self::Alone => 1,
             _ => dice.random_range(2..5),

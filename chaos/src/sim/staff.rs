@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_core::ids::{Jurisdiction, NodeName, UnixMillis};
+use bailiwick_core::ids::{Jurisdiction, NodeName};
 use bailiwick_ledger::{
     DomainOwners, DraftChange, KeyGrant, SigningKey, StaffAction, StaffRole, StaffStatement,
     sha256_hex,
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::SimError;
 use super::client::SimClient;
 use super::cluster::SimCluster;
-use super::node::BEGIN_MS;
+use super::node::read_clock;
 use super::wire::SimLinks;
 
 use super::faults::cut_off_domain;
@@ -69,18 +69,18 @@ pub(super) struct SimStaff {
 impl SimStaff {
     pub(super) async fn new(cluster: &SimCluster) -> Result<Self, SimError> {
         let token =
-            cluster.mint_token("staff", "EU-DE", "policy:read policy:write policy:approve")?;
+            cluster.tokens.mint("staff", "EU-DE", "policy:read policy:write policy:approve")?;
         let router = cluster.routers.get("eu").ok_or_else(|| SimError::from_error("no router"))?;
         let console = SimClient::new(router, &token);
         let status = console.get("/v1/policies/status").await;
         let status: v1::LawStatus =
             status.parse_body().ok_or_else(|| SimError::Component(status.summarize()))?;
-        let token = cluster.mint_token("ines", PLACE, "recommend")?;
+        let token = cluster.tokens.mint("ines", PLACE, "recommend")?;
         let user_apps =
             cluster.routers.values().map(|router| SimClient::new(router, &token)).collect();
         let place = PLACE.parse().map_err(SimError::from_error)?;
         let (links, processes) = (cluster.links.clone(), cluster.list_processes());
-        let (audience, began) = (status.audience, Instant::now());
+        let (audience, began) = (status.audience, cluster.began);
         Ok(Self { console, user_apps, audience, place, began, links, processes })
     }
 
@@ -166,8 +166,7 @@ impl SimStaff {
         action: StaffAction,
         source: Option<String>,
     ) -> Result<String, String> {
-        let now = UnixMillis(BEGIN_MS)
-            .plus_ms(i64::try_from(self.began.elapsed().as_millis()).unwrap_or_default());
+        let now = read_clock(self.began);
         let (path, key) = (action.http_path(), staff_key(person));
         let signed = StaffStatement::new(&self.audience, now, action).sign(&key, source);
         let mut last = String::new();

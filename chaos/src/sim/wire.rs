@@ -4,11 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::NodeName;
+use bailiwick_node::operations::OperatorService;
+use bailiwick_proto::edge::operation::Action;
 use bailiwick_router::{NodeAddress, NodeConnector};
 use bailiwick_testkit::network::{LinkFaults, SimNetwork};
 use hyper_util::rt::TokioIo;
@@ -16,7 +18,7 @@ use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 
@@ -32,7 +34,9 @@ pub struct Listener {
     pub name: NodeName,
     /// Accepts the node's end of a connection.
     pub accepts: mpsc::Sender<io::Result<DuplexStream>>,
-    /// The node's tasks. Connections end with them.
+    /// Takes the orders of operators.
+    pub operator: Weak<OperatorService>,
+    /// The node's tasks. Connections and orders end with them.
     pub tasks: TaskSupervisor,
 }
 
@@ -83,6 +87,19 @@ impl SimLinks {
         if let Some(listener) = self.0.listeners.lock().remove(&address) {
             listener.tasks.cancellation_token().cancel();
         }
+    }
+
+    /// Gives a node an operator's order. Returns whether the node has followed it.
+    pub async fn give_order(&self, address: SocketAddr, action: Action) -> bool {
+        let (done, outcome) = oneshot::channel();
+        let listener = self.0.listeners.lock().get(&address).cloned();
+        let Some(Listener { operator, tasks, .. }) = listener else { return false };
+        tasks.spawn_cancellable("order", async move {
+            if let Some(operator) = operator.upgrade() {
+                let _ = done.send(operator.apply_action(action).await.is_ok());
+            }
+        });
+        outcome.await.unwrap_or(false)
     }
 
     /// Sets the faults of all links from now on.

@@ -11,4 +11,5 @@
 
 mod mutants;
 mod real;
+mod restore;
 mod sim;

@@ -3,6 +3,10 @@
 
 use std::process::Command;
 
+use bailiwick_raft::mutant::{MUTANT_ENV_VAR, Mutant};
+
+use crate::sim::run_calm_seed;
+
 fn is_found(mutant: &str) {
     let arguments = ["mutants", "--ground", "sim", "--only", mutant];
     let done =
@@ -17,7 +21,7 @@ macro_rules! mutants {
 
         #[test]
         fn no_mutant_is_forgotten() {
-            let all = bailiwick_raft::mutant::Mutant::ALL.map(bailiwick_raft::mutant::Mutant::name);
+            let all = Mutant::ALL.map(Mutant::name);
             assert_eq!(all.as_slice(), [$($name),*]);
         }
     };
@@ -54,4 +58,17 @@ mutants! {
     an_expiry_that_takes_fresh_events: "expire-early",
     a_raft_id_that_returns_with_its_group: "reuse-raft-id",
     a_lease_that_outlives_a_suspension: "long-lease",
+    a_prefix_that_two_kinds_of_rows_share: "share-prefix",
+}
+
+#[test]
+fn a_node_says_which_snapshot_it_refuses_and_why() {
+    let violations = run_calm_seed(&[(MUTANT_ENV_VAR, Mutant::SharePrefix.name())]).violations;
+    let told = format!("{violations:?}");
+    for words in [
+        "group catalog-0 has not caught up: it refuses the snapshot of",
+        "trust.toml does not have that key",
+    ] {
+        assert!(told.contains(words), "{told}");
+    }
 }

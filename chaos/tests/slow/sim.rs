@@ -1,8 +1,10 @@
-//! Short simulations: some seeds of every scenario, the seeds that failed once, and seeds that run twice.
+//! Short simulations: a seed of every scenario, and seeds that run twice. `.ci/full` runs more of both.
 
 use std::process::{Command, Stdio};
 
 use bailiwick_chaos::sim::run::SimOutcome;
+use bailiwick_chaos::sim::scenario::Scenario;
+use bailiwick_proto::routes::{CallEffect, Operation};
 
 /// Runs `bailiwick-chaos`, and fails if a promise did not hold.
 fn check(arguments: &[&str]) {
@@ -13,29 +15,25 @@ fn check(arguments: &[&str]) {
     assert!(done.status.success(), "{arguments:?}\n{stdout}\n{stderr}");
 }
 
-#[test]
-fn seeds_hold_every_promise_first_third() {
-    check(&["sim", "all", "--seeds", "10", "--from", "1"]);
+pub fn run_calm_seed(variables: &[(&str, &str)]) -> SimOutcome {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos"));
+    command.args(["sim", "calm", "--here", "--seed", "2"]).envs(variables.iter().copied());
+    serde_json::from_slice(&command.output().unwrap().stdout).unwrap()
 }
 
 #[test]
-fn seeds_hold_every_promise_second_third() {
-    check(&["sim", "all", "--seeds", "10", "--from", "11"]);
+fn a_seed_of_each_scenario_holds_every_promise_first_half() {
+    check(&["sim", "all", "--seeds", "8", "--from", "1"]);
 }
 
 #[test]
-fn seeds_hold_every_promise_last_third() {
-    check(&["sim", "all", "--seeds", "10", "--from", "21"]);
-}
-
-#[test]
-fn seeds_that_failed_once_hold_now() {
-    check(&["sim", "kept"]);
+fn a_seed_of_each_scenario_holds_every_promise_second_half() {
+    check(&["sim", "all", "--seeds", &(Scenario::ALL.len() - 8).to_string(), "--from", "9"]);
 }
 
 #[test]
 fn a_seed_gives_the_same_bytes_twice() {
-    check(&["meta", "all", "--seeds", "8", "--from", "1"]);
+    check(&["meta", "everything", "--seed", "1"]);
     check(&["meta", "partitions", "--seed", "7"]);
 }
 
@@ -45,9 +43,31 @@ fn a_seed_gives_the_same_bytes_beside_other_simulations() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_bailiwick-chaos"));
         command.args(["sim", "calm", "--here"]).stdout(Stdio::piped()).spawn().unwrap()
     };
-    let digests = std::array::from_fn::<_, 5, _>(start).map(|run| {
+    let digests = std::array::from_fn::<_, 3, _>(start).map(|run| {
         let printed = run.wait_with_output().unwrap().stdout;
         serde_json::from_slice::<SimOutcome>(&printed).unwrap().trace
     });
     assert!(digests.iter().all(|digest| Some(digest) == digests.first()), "{digests:?}");
+}
+
+#[test]
+fn the_workload_uses_every_route_that_writes() {
+    let statuses = run_calm_seed(&[]).statuses;
+    // These change nothing that their caller could repeat, but store decisions, counts or cases.
+    let storing_reads = [
+        Operation::Recommend,
+        Operation::RecommendBatch,
+        Operation::CreateToken,
+        Operation::FindUser,
+        Operation::ExportUser,
+    ];
+    let writes = Operation::ALL.into_iter().filter(|route| route.effect() == CallEffect::Write);
+    let is_used = |route: &Operation| {
+        // Only a model that is worse than the served one waits for its release.
+        let is_served =
+            |status: &u16| *status < 300 || (*route, *status) == (Operation::ReleaseModel, 404);
+        statuses.get(route.name()).is_some_and(|found| found.iter().any(is_served))
+    };
+    let unused = Vec::from_iter(writes.chain(storing_reads).filter(|route| !is_used(route)));
+    assert_eq!(unused, [], "add them to a task in chaos/src/sim/shop/: {statuses:?}");
 }

@@ -29,8 +29,8 @@ pub fn watch_user_keys(cluster: &SimCluster, users: &[&str], home: &str) -> Resu
     Ok(())
 }
 
-/// Returns the data that was found abroad, and the keys that were never seen at home.
-pub fn check(cluster: &SimCluster, entries: &HistoryEntries) -> Vec<PromiseViolation> {
+/// Searches all disks as they are now.
+pub fn inspect_disks(cluster: &SimCluster) {
     for node in cluster.nodes.values() {
         for (path, bytes) in node.disk().files() {
             cluster.leak_detector.inspect_disk(
@@ -44,6 +44,11 @@ pub fn check(cluster: &SimCluster, entries: &HistoryEntries) -> Vec<PromiseViola
             cluster.leak_detector.inspect_disk(node.name(), node.domain(), what, bytes);
         });
     }
+}
+
+/// Returns the data that was found abroad, and the keys that were never seen at home.
+pub fn check(cluster: &SimCluster, entries: &HistoryEntries) -> Vec<PromiseViolation> {
+    inspect_disks(cluster);
     let (unseen, mut abroad) = cluster.leak_detector.unseen_keys_and_leaks();
     abroad.dedup();
     abroad.truncate(5);

@@ -51,7 +51,7 @@ async fn check_sides(cluster: &SimCluster, alone: &str) -> Result<Vec<String>, S
     for (edge, router) in &cluster.routers {
         for (_, domain, home) in ROUTERS {
             let scopes = "recommend events person items:write";
-            let user = SimClient::new(router, &cluster.mint_token("robinson", home, scopes)?);
+            let user = SimClient::new(router, &cluster.tokens.mint("robinson", home, scopes)?);
             let faults = match domain == edge {
                 true => check_resident(&user, domain == alone).await,
                 false if domain == alone || edge == alone => {

@@ -1,0 +1,156 @@
+//! The shop's acknowledged writes, and the search for those that are lost.
+
+use std::collections::BTreeMap;
+
+use bailiwick_proto::routes::Operation as Route;
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use super::calls::{ShopCaller, list_at, text_at};
+use super::{GERMANY, HOMES, NAMES, Shop, ShopHost, UserHome};
+use crate::sim::observe::PromiseViolation;
+
+/// The parts of an export that are stored. The others are made for each answer, or are one node's own.
+const STORED_PARTS: [&str; 9] = [
+    "/consent/consent",
+    "/consent/toggle",
+    "/interests/categories",
+    "/events",
+    "/blocked",
+    "/visitor_slices",
+    "/facts",
+    "/profile",
+    "/complaints",
+];
+
+/// A write that the cluster has acknowledged. It is noted under a name: a SKU, a row, an item, a key or a draft.
+#[derive(Clone)]
+pub(super) enum AcknowledgedWrite {
+    /// The SKU belongs to this item, in every domain.
+    Sku { item: String },
+    /// The row is defined, in every domain.
+    NamedRow,
+    /// One of these users has an event about the item, and none has it twice.
+    Event { holders: Vec<(String, UserHome)> },
+    /// The user's purchase of the item was taken back.
+    Undo { user: (String, UserHome) },
+    /// The server key opens the cluster, unless it was revoked.
+    ServerKey { key: String, is_revoked: bool },
+    /// The ledger has the draft.
+    Draft,
+}
+
+impl<H: ShopHost> Shop<H> {
+    /// Notes a write, in place of an earlier one of the same name.
+    pub(super) fn note_write(&self, name: &str, write: AcknowledgedWrite) {
+        self.record.lock().writes.insert(name.to_owned(), write);
+    }
+
+    /// Returns the acknowledged writes that a healthy cluster does not have.
+    pub async fn find_lost_writes(&self) -> Vec<PromiseViolation> {
+        let (writes, mut found) = (self.record.lock().writes.clone(), Vec::new());
+        for (name, write) in writes {
+            let lost = self.look_for_write(&name, &write).await.err();
+            found.extend(lost.map(|words| ("acknowledged survives", format!("{name}: {words}"))));
+        }
+        found
+    }
+
+    async fn read(&self, caller: &ShopCaller, route: Route, name: &str) -> Result<Value, String> {
+        let answer = self.call(caller, route, name, &Value::Null).await;
+        let answer =
+            answer.ok_or_else(|| format!("{} at {} gets no answer", route.name(), caller.edge))?;
+        answer.parse_body().ok_or_else(|| format!("at {}: {}", caller.edge, answer.summarize()))
+    }
+
+    async fn count_events(
+        &self,
+        (user, home): &(String, UserHome),
+        item: &str,
+    ) -> Result<usize, String> {
+        let export = self.read(&self.user(user, *home), Route::ExportLocal, "").await?;
+        let is_counted =
+            |event: &&Value| text_at(event, "/item") == item && text_at(event, "/kind") != "undo";
+        Ok(list_at(&export, "/events").iter().filter(is_counted).count())
+    }
+
+    async fn look_for_write(&self, name: &str, write: &AcknowledgedWrite) -> Result<(), String> {
+        let require = |holds: bool, words: String| if holds { Ok(()) } else { Err(words) };
+        match write {
+            AcknowledgedWrite::Sku { item } => {
+                for home in HOMES {
+                    let found = self.read(&self.staff(home), Route::GetItem, name).await?;
+                    require(text_at(&found, "/item") == item, format!("it is a SKU of {found}"))?;
+                }
+                Ok(())
+            }
+            AcknowledgedWrite::NamedRow => {
+                for home in HOMES {
+                    self.read(&self.staff(home), Route::GetRow, name).await?;
+                }
+                Ok(())
+            }
+            AcknowledgedWrite::Event { holders } => {
+                let mut counts = Vec::new();
+                for holder in holders {
+                    counts.push(self.count_events(holder, name).await?);
+                }
+                require(
+                    counts.iter().max() == Some(&1),
+                    format!("{holders:?} have its event {counts:?} times"),
+                )
+            }
+            AcknowledgedWrite::Undo { user } => require(
+                self.count_events(user, name).await? == 0,
+                format!("{user:?} has its event again"),
+            ),
+            AcknowledgedWrite::ServerKey { key, is_revoked } => {
+                let backend =
+                    ShopCaller { edge: GERMANY.domain, bearer: key.clone(), named_user: None };
+                let request = backend.build_request(Route::Recommend, "", &json!({}));
+                let answer = self.host.send(backend.edge, request).await;
+                let expected = if *is_revoked { StatusCode::UNAUTHORIZED } else { StatusCode::OK };
+                require(answer.status == expected, format!("the key gets {}", answer.summarize()))
+            }
+            AcknowledgedWrite::Draft => {
+                self.read(&self.staff(GERMANY), Route::GetDraft, name).await.map(drop)
+            }
+        }
+    }
+
+    /// Reads all that the shop has stored, by where it stands.
+    ///
+    /// # Errors
+    /// A text that names the read which failed.
+    pub async fn describe_stored_data(&self) -> Result<BTreeMap<String, Value>, String> {
+        let mut data = BTreeMap::new();
+        for home in HOMES {
+            let staff = self.staff(home);
+            for route in [Route::ListItems, Route::ListRows, Route::ListCases, Route::ListPolicies]
+            {
+                data.insert(
+                    format!("{} at {}", route.name(), home.domain),
+                    self.read(&staff, route, "").await?,
+                );
+            }
+            for name in NAMES {
+                let item = self.offer(&staff, Route::GetItem, name, Value::Null).await;
+                data.insert(format!("item {name} at {}", home.domain), item.unwrap_or_default());
+            }
+            let learning = self.read(&staff, Route::LearningStatus, "").await?;
+            data.insert(
+                format!("model at {}", home.domain),
+                text_at(&learning, "/active/sha256").into(),
+            );
+        }
+        let users = self.record.lock().users.clone();
+        for (name, home) in users {
+            let export = self.read(&self.user(&name, home), Route::ExportLocal, "").await?;
+            for part in STORED_PARTS {
+                let value = export.pointer(part).cloned().unwrap_or_default();
+                data.insert(format!("user {name} of {}: {part}", home.place), value);
+            }
+        }
+        Ok(data)
+    }
+}

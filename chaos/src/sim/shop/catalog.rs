@@ -1,0 +1,80 @@
+//! Changes of the catalog, from all domains: items, SKUs, partial changes, rows and experiments.
+
+use bailiwick_proto::routes::Operation as Route;
+use rand::Rng as _;
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::acknowledged::AcknowledgedWrite;
+use super::{Shop, ShopHost, pick_home, pick_name};
+
+const DIMENSIONS: usize = 4;
+
+fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
+    let mut skus = Vec::from_iter((0..dice.random_range(0..3)).map(|_| pick_name(dice)));
+    skus.dedup();
+    let vector: [f32; DIMENSIONS] = dice.random();
+    json!({
+        "item": pick_name(dice), "title": pick_name(dice), "skus": skus, "category": [pick_name(dice)],
+        "attributes": {"price": dice.random_range(1..100)},
+        "vector": if takes_vectors { vector.as_slice() } else { &[] },
+    })
+}
+
+/// Draws a change that an item or a SKU may get.
+fn draw_patch(dice: &mut ChaCha8Rng) -> Value {
+    let (item, other) = (pick_name(dice), pick_name(dice));
+    match dice.random_range(0..4) {
+        0 => json!({"item": item, "available": dice.random::<bool>()}),
+        1 => json!({"item": item, "skus": [other], "create": true}),
+        2 => json!({"item": item, "sku_details": {other: {"available": false}}}),
+        _ => json!({"item": item, "attributes": {other: item}}),
+    }
+}
+
+impl<H: ShopHost> Shop<H> {
+    pub(super) async fn change_catalog(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
+        self.stock_lasting_item(round, dice).await?;
+        let staff = self.staff(pick_home(dice));
+        let items = Value::from_iter((0..3).map(|_| draw_item(H::TAKES_VECTORS, dice)));
+        self.demand(&staff, Route::PutItems, "", items).await?;
+        let patches = Value::from_iter((0..3).map(|_| draw_patch(dice)));
+        self.demand(&self.staff(pick_home(dice)), Route::PatchItems, "", patches).await?;
+        let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new"}});
+        self.demand(&staff, Route::PutRow, pick_name(dice), row).await?;
+        let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
+        self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;
+        self.offer(&staff, Route::DeleteItem, pick_name(dice), Value::Null).await;
+        self.offer(&staff, Route::DeleteRow, pick_name(dice), Value::Null).await;
+        Some(())
+    }
+
+    /// Writes an item and a row that no later round touches. It also deletes a SKU and a row of its own.
+    async fn stock_lasting_item(&self, round: u64, dice: &mut ChaCha8Rng) -> Option<()> {
+        let (staff, item) = (self.staff(pick_home(dice)), format!("{}-{round}", pick_name(dice)));
+        let [sku, spare] = ["sku", "spare"].map(|word| format!("{item}-{word}"));
+        self.demand(
+            &staff,
+            Route::PutItems,
+            "",
+            json!([{"item": item, "title": item, "skus": [sku, spare]}]),
+        )
+        .await?;
+        self.note_write(&sku, AcknowledgedWrite::Sku { item: item.clone() });
+        self.demand(&staff, Route::PatchItem, &sku, json!({"available": false})).await?;
+        for name in [&item, &spare] {
+            self.demand(
+                &staff,
+                Route::PutRow,
+                name,
+                json!({"kind": "popular", "experiment": {"kind": "new"}}),
+            )
+            .await?;
+        }
+        self.note_write(&item, AcknowledgedWrite::NamedRow);
+        // A repeated deletion finds nothing.
+        self.offer(&staff, Route::DeleteItem, &spare, Value::Null).await;
+        self.offer(&staff, Route::DeleteRow, &spare, Value::Null).await;
+        Some(())
+    }
+}

@@ -1,0 +1,107 @@
+//! The users of the pool. One name may live in several domains, and be a guest, an account and erased in any order.
+
+use bailiwick_proto::routes::Operation as Route;
+use rand::Rng as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::calls::{ShopCaller, list_at, text_at};
+use super::{Shop, ShopHost, UserHome, pick_home, pick_name};
+
+/// A crowd of more users would seldom meet the same one twice.
+const USER_NAMES: [&str; 3] = ["eu", "k", "keu"];
+const EVENT_KINDS: [&str; 9] =
+    ["view", "cart", "like", "dislike", "purchase", "play", "follow", "block", "unblock"];
+
+/// The route that a step of the crowd is about.
+const STEPS: [Route; 11] = [
+    Route::PutConsent,
+    Route::PutInterests,
+    Route::RecordEvents,
+    Route::RecordEvents,
+    Route::Recommend,
+    Route::Complain,
+    Route::Reset,
+    Route::Merge,
+    Route::MoveHome,
+    Route::Erase,
+    Route::EraseUser,
+];
+
+fn pick_from(words: &[&'static str], dice: &mut ChaCha8Rng) -> &'static str {
+    words.choose(dice).copied().unwrap_or_default()
+}
+
+fn draw_event(dice: &mut ChaCha8Rng) -> Value {
+    let (id, item, kind) = (pick_name(dice), pick_name(dice), pick_from(&EVENT_KINDS, dice));
+    match kind {
+        "purchase" => json!({"id": id, "item": item, "kind": kind, "order": pick_name(dice)}),
+        "like" | "view" if dice.random() => {
+            json!({"id": id, "item": item, "kind": "undo", "of": kind})
+        }
+        _ => json!({"id": id, "item": item, "kind": kind}),
+    }
+}
+
+impl<H: ShopHost> Shop<H> {
+    pub(super) async fn stir_crowd(&self, dice: &mut ChaCha8Rng) -> Option<()> {
+        let (mut steps, home) = (STEPS, pick_home(dice));
+        steps.shuffle(dice);
+        for route in steps {
+            let name = pick_from(&USER_NAMES, dice);
+            self.take_step(route, (name, home), dice).await;
+        }
+        Some(())
+    }
+
+    async fn take_step(
+        &self,
+        route: Route,
+        (name, home): (&str, UserHome),
+        dice: &mut ChaCha8Rng,
+    ) -> Option<Value> {
+        let user = self.user(name, home);
+        let body = match route {
+            Route::PutConsent => {
+                json!({"consent": pick_from(&["granted", "granted", "withdrawn"], dice)})
+            }
+            Route::PutInterests => json!({"categories": [pick_name(dice)]}),
+            Route::RecordEvents => {
+                json!({"events": Value::from_iter((0..4).map(|_| draw_event(dice)))})
+            }
+            Route::Merge => json!({"token": self.user(pick_from(&USER_NAMES, dice), home).bearer}),
+            Route::MoveHome => json!({"erase_rest": dice.random::<bool>()}),
+            Route::Recommend => return self.react_to_list(&user, dice).await,
+            Route::Complain => return self.settle_complaint(&user, home).await,
+            Route::EraseUser => {
+                let (staff, request) =
+                    (self.staff(home), json!({"user": name, "home": home.place}));
+                self.offer(&staff, Route::FindUser, "", request.clone()).await;
+                self.offer(&staff, Route::ExportUser, "", request.clone()).await;
+                return self.offer(&staff, route, "", request).await;
+            }
+            _ => json!({}),
+        };
+        self.offer(&user, route, "", body).await
+    }
+
+    /// Asks for a named row, which has an experiment. Then the user clicks and buys its first item.
+    async fn react_to_list(&self, user: &ShopCaller, dice: &mut ChaCha8Rng) -> Option<Value> {
+        let rows =
+            self.offer(&self.staff(pick_home(dice)), Route::ListRows, "", Value::Null).await?;
+        let row =
+            list_at(&rows, "/rows").choose(dice).map_or("for_you", |row| text_at(row, "/name"));
+        let list = self.offer(user, Route::Recommend, "", json!({"row": row, "limit": 3})).await?;
+        let (item, log_id) = (text_at(&list, "/items/0/item"), text_at(&list, "/decision/log_id"));
+        let events = ["impression", "view", "purchase"]
+            .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id}));
+        self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
+    }
+
+    async fn settle_complaint(&self, user: &ShopCaller, home: UserHome) -> Option<Value> {
+        let complaint = self.offer(user, Route::Complain, "", json!({"text": "Why this?"})).await?;
+        let answer = json!({"answer": "It is popular."});
+        self.offer(&self.staff(home), Route::AnswerCase, text_at(&complaint, "/id"), answer).await
+    }
+}
