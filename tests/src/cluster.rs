@@ -83,7 +83,15 @@ impl Cluster {
     pub fn start_with_flags(binary: &str, flags: &[&str]) -> Self {
         let (dir, mode) = (create_scratch_dir(), ClusterMode::SingleProcess);
         let state = dir.join("state");
-        Self::spawn_cluster(Path::new(binary), mode, dir, state, &[PATIENT_ROUTERS], Vec::new(), flags)
+        Self::spawn_cluster(
+            Path::new(binary),
+            mode,
+            dir,
+            state,
+            &[PATIENT_ROUTERS],
+            Vec::new(),
+            flags,
+        )
     }
 
     /// Stops the cluster, and waits until it has ended.
