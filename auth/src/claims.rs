@@ -67,8 +67,7 @@ impl TokenClaims {
             age_band: claims.age_band(child.is_some())?,
             age_assurance: claims.age_assurance(child.is_some())?,
             scopes: claims.scopes()?,
-            issued_by: (claims.get_unix_seconds("iat")?)
-                .map(|seconds| UnixMillis(seconds.cast_signed().saturating_mul(1000)).plus_ms(999)),
+            issued_by: claims.issued_by()?,
             child,
             expires,
             server_key: None,
@@ -94,7 +93,7 @@ pub(super) struct ClaimReader<'a> {
 impl ClaimReader<'_> {
     pub(super) fn get_value(&self, claim: &str) -> Option<&Value> {
         let get = |name: &str| self.claims.get(name).filter(|value| !value.is_null());
-        let Some(name) = self.rules.claim_names.get(claim) else {
+        let Some(names) = self.rules.claim_names.get(claim) else {
             let other_names: &[&str] = match claim {
                 "azp" => &["client_id", "appid", "cid"],
                 "scope" => &["scp"],
@@ -102,7 +101,16 @@ impl ClaimReader<'_> {
             };
             return get(claim).or_else(|| other_names.iter().find_map(|name| get(name)));
         };
-        follow_path(self.claims, name)
+        names.iter().find_map(|name| follow_path(self.claims, name))
+    }
+
+    /// Returns the end of the second of `iat`. Bailiwick's own tokens tell the millisecond, so that an erasure can tell
+    /// the token before it from the one after it.
+    fn issued_by(&self) -> ClaimResult<Option<UnixMillis>> {
+        let Some(seconds) = self.get_unix_seconds("iat")? else { return Ok(None) };
+        let end = UnixMillis(seconds.cast_signed().saturating_mul(1000)).plus_ms(999);
+        let exact = self.claims.get("iat_ms").and_then(Value::as_i64).map(UnixMillis);
+        Ok(Some(exact.filter(|at| (end.plus_ms(-999)..end).contains(at)).unwrap_or(end)))
     }
 
     /// Returns a claim that is one text, or a list of one. An empty text counts as absent.
@@ -181,10 +189,25 @@ impl ClaimReader<'_> {
     }
 
     pub(super) fn list_scope_words(&self) -> ClaimResult<Vec<&str>> {
-        Ok(match self.get_value("scope") {
-            Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).collect(),
-            _ => self.get_text("scope")?.unwrap_or_default().split_ascii_whitespace().collect(),
-        })
+        // Some providers name the scopes of users in one claim, and those of programs in another.
+        let values = match self.rules.claim_names.get("scope") {
+            Some(names) => names.iter().filter_map(|name| follow_path(self.claims, name)).collect(),
+            None => Vec::from_iter(self.get_value("scope")),
+        };
+        let mut words = Vec::new();
+        for value in values {
+            match value {
+                Value::Array(list) => words.extend(list.iter().filter_map(Value::as_str)),
+                Value::String(text) => words.extend(text.split_ascii_whitespace()),
+                _ => {
+                    return Err(TokenRefusal::Malformed {
+                        claim: "scope",
+                        problem: "a text is due",
+                    });
+                }
+            }
+        }
+        Ok(words)
     }
 
     /// Returns the scopes that the token names. Other words belong to other systems.

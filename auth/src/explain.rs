@@ -34,7 +34,8 @@ impl TokenVerifier {
         let reader = ClaimReader { claims: &claims.0, rules: &issuer.rules };
         for claim in RENAMABLE_CLAIMS {
             let value = reader.get_value(claim);
-            fields.extend(match (issuer.rules.claim_names.get(claim), value) {
+            let name = issuer.rules.claim_names.get(claim).map(|names| names.join("` or `"));
+            fields.extend(match (name, value) {
                 (Some(name), Some(value)) => Some(format!("{claim} = {value}, from `{name}`")),
                 (Some(name), None) => Some(format!("{claim} is absent: the token has no `{name}`")),
                 (None, value) => value.map(|value| format!("{claim} = {value}")),

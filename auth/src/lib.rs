@@ -70,7 +70,7 @@ pub struct VerifiedToken {
     pub scopes: BTreeSet<TokenScope>,
     /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.
     pub child: Option<Subject>,
-    /// The end of the second in which the token was issued, if it says so.
+    /// The latest time at which the token can have been issued, if it says so.
     pub issued_by: Option<UnixMillis>,
     /// The time when the token expires.
     pub expires: UnixMillis,

@@ -122,7 +122,7 @@ impl TokenMinter {
         let seconds = u64::try_from(now.0 / 1000).unwrap_or_default();
         let scope = token.scopes.iter().map(|s| s.as_str()).collect::<Vec<_>>().join(" ");
         let mut claims = json!({
-            "iss": self.issuer, "aud": self.audience, "iat": seconds,
+            "iss": self.issuer, "aud": self.audience, "iat": seconds, "iat_ms": now.0,
             "exp": seconds.saturating_add(token.lifetime_s), "sub": token.subject,
             "home": token.home, "azp": token.azp, "age_band": token.age_band, "scope": scope,
         });

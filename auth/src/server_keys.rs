@@ -36,6 +36,9 @@ const DOMAIN_PREFIX: &str = "bailiwick-domain:";
 /// The app that a domain's own tokens name.
 const DOMAIN_CLIENT: &str = "bailiwick";
 const DOMAIN_TOKEN_LIFE_S: i64 = 900;
+/// The texts that programs write for a missing value. As an id, each would give strangers one history.
+const MISSING_VALUES: [&str; 7] =
+    ["undefined", "null", "NULL", "None", "nil", "NaN", "[object Object]"];
 
 /// The part that a server key has in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,9 +51,17 @@ pub struct KeyUse {
     pub quota: u32,
     /// The way in which the key takes part.
     pub mode: KeyMode,
+    /// Whether the key may raise a stored age or change a stored home. That needs the scope `events` or `person`.
+    pub can_correct_facts: bool,
 }
 
 impl KeyUse {
+    /// Returns whether the key stands for its domain itself, as at the desk.
+    #[must_use]
+    pub fn is_domain(&self) -> bool {
+        self.name.is_empty()
+    }
+
     /// Returns the failure for a user who lives in another domain.
     #[must_use]
     pub fn refuse_foreign_user(&self, home: &DomainId) -> Failure {
@@ -107,7 +118,7 @@ pub fn mint_user_token(
 ) -> String {
     let claims = json!({
         "iss": user.signer, "aud": AUDIENCE_DEFAULT, "azp": user.app.azp,
-        "iat": now.0 / 1000, "exp": user.expires.0 / 1000,
+        "iat": now.0 / 1000, "iat_ms": now.0, "exp": user.expires.0 / 1000,
         "sub": user.subject, "home": user.home,
         "age_band": user.age_band, "age_assurance": user.age_assurance.to_string(),
         "scope": Vec::from_iter(user.scopes.iter().map(|scope| scope.as_str())).join(" "),
@@ -193,7 +204,10 @@ impl KnownServerKey {
         }
         let (domain, name, quota) =
             (self.domain.clone(), self.record.name.clone(), self.record.quota);
-        let server_key = Some(KeyUse { domain, name, quota, mode });
+        let has_scope = |scope| self.rules.default_scopes.contains(&scope);
+        let can_correct_facts =
+            !name.is_empty() && (has_scope(TokenScope::Events) || has_scope(TokenScope::Person));
+        let server_key = Some(KeyUse { domain, name, quota, mode, can_correct_facts });
         Ok(VerifiedToken { server_key, ..claims.check(&self.rules, now)? })
     }
 
@@ -291,6 +305,10 @@ impl TokenVerifier {
         let known = self.server_keys.read().find_key(key);
         let known = known.ok_or(TokenRefusal::UnknownServerKey)?;
         let (mode, sub, home) = match user.sub.as_deref() {
+            Some(sub) if MISSING_VALUES.contains(&sub) => {
+                let problem = "it is a word for a missing value; leave it out for a guest";
+                return Err(TokenRefusal::Malformed { claim: "sub", problem });
+            }
             Some(sub) => (KeyMode::ForUser, sub, user.home.as_deref()),
             None => (KeyMode::Alone, "-", user.home.as_deref().or(Some(location.as_str()))),
         };
@@ -362,6 +380,9 @@ mod tests {
         };
         let named = verifier.verify_server_key(&key, &ann, &"US".parse().unwrap(), NOW).unwrap();
         assert_eq!(named.server_key.as_ref().unwrap().domain.as_str(), "eu");
+        let nobody = NamedUser { sub: Some("undefined".into()), ..ann.clone() };
+        let refusal = verifier.verify_server_key(&key, &nobody, &named.home, NOW).unwrap_err();
+        assert!(refusal.to_string().contains("leave it out"), "{refusal}");
         let mint = |by: &Ed25519KeyPair| {
             mint_user_token(&named, NOW, |input| by.sign(input.as_bytes()).as_ref().into())
         };
@@ -371,6 +392,7 @@ mod tests {
             (&named.issuer, &named.subject, "DE")
         );
         assert_eq!(minted.scopes, [TokenScope::Events].into());
+        assert_eq!(minted.issued_by, Some(NOW));
         assert_eq!(verifier.verify(&mint(&thief), NOW), Err(TokenRefusal::Signature));
         assert_eq!(
             verifier.verify(&mint(&pair), NOW.plus_ms(3_700_000)),

@@ -26,6 +26,24 @@ const END_LEEWAY_S: u64 = 5;
 /// The longest lifetime of a provider's tokens, unless a setting says otherwise. Some give theirs a day.
 const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
 
+/// The name of a claim in an issuer's tokens, or several.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "the name of a claim, or a list of names")]
+#[schemars(inline)]
+enum ClaimNames {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl ClaimNames {
+    fn to_list(&self) -> Vec<String> {
+        match self {
+            Self::One(name) => vec![name.clone()],
+            Self::Several(names) => names.clone(),
+        }
+    }
+}
+
 /// The section as it is written. `deploy/config/node.toml` explains its keys.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -64,9 +82,9 @@ pub struct RawTokens {
     /// The scopes for a token that names none of Bailiwick's.
     #[schemars(example = ["recommend", "events", "person"])]
     default_scopes: Vec<String>,
-    /// The issuer's own names of claims. Dots lead into objects.
+    /// The issuer's own names of claims. Dots lead into objects. Of a list, the first that a token has counts; `scope` takes all.
     #[schemars(example = BTreeMap::from([("home", "address.country")]))]
-    claims: BTreeMap<String, String>,
+    claims: BTreeMap<String, ClaimNames>,
     /// The seconds by which the issuer's clock may differ. Without it, 60 before a token's start and 5 after its end.
     #[schemars(example = 60)]
     leeway_s: Option<u64>,
@@ -165,7 +183,7 @@ pub(super) struct IssuerRules {
     /// The scopes of a token that names none of this cluster's.
     pub(super) default_scopes: BTreeSet<TokenScope>,
     /// The issuer's own names of claims.
-    pub(super) claim_names: BTreeMap<String, String>,
+    pub(super) claim_names: BTreeMap<String, Vec<String>>,
     pub(super) start_leeway_s: u64,
     pub(super) end_leeway_s: u64,
     pub(super) lifetime_s_max: u64,
@@ -292,7 +310,9 @@ impl SectionReader {
                 .as_ref()
                 .and_then(|text| self.parse_value("default_home", text)),
             default_scopes: self.parse_list("default_scopes", &raw.default_scopes),
-            claim_names: raw.claims.clone(),
+            claim_names: (raw.claims.iter())
+                .map(|(claim, names)| (claim.clone(), names.to_list()))
+                .collect(),
             start_leeway_s: raw.leeway_s.unwrap_or(START_LEEWAY_S),
             end_leeway_s: raw.leeway_s.unwrap_or(END_LEEWAY_S),
             lifetime_s_max: raw.lifetime_s_max.unwrap_or(lifetime_s_max),

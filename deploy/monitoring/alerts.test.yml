@@ -193,6 +193,8 @@ tests:
     input_series:
       - {series: 'bailiwick_backup_age_seconds{instance="bad"}', values: 700x90}
       - {series: 'bailiwick_backup_age_seconds{instance="good"}', values: 40x90}
+      - {series: 'bailiwick_backup_age_seconds{instance="hourly"}', values: 3500x90}
+      - {series: 'bailiwick_backup_interval_seconds{instance="hourly"}', values: 3600x90}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="BailiwickBackupLate", alertstate="firing"})
         eval_time: 19m
@@ -200,6 +202,18 @@ tests:
           - {labels: '{instance="bad"}', value: 1}
     alert_rule_test:
       - {alertname: BailiwickBackupLate, eval_time: 4m, exp_alerts: []}
+  - name: BailiwickReviewOverdue
+    interval: 1m
+    input_series:
+      - {series: 'bailiwick_overdue_reviews{instance="bad"}', values: 1x90}
+      - {series: 'bailiwick_overdue_reviews{instance="good"}', values: 0x90}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="BailiwickReviewOverdue", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{instance="bad"}', value: 1}
+    alert_rule_test:
+      - {alertname: BailiwickReviewOverdue, eval_time: 4m, exp_alerts: []}
   - name: BailiwickRewriteLate
     interval: 1m
     input_series:

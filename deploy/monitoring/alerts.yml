@@ -114,12 +114,19 @@ groups:
           summary: "{{ $labels.instance }} could not write a snapshot of {{ $labels.group }}"
           runbook: docs/runbook.md#bailiwicksnapshotdeclined
       - alert: BailiwickBackupLate
-        expr: bailiwick_backup_age_seconds > 600
+        expr: bailiwick_backup_age_seconds > 600 unless bailiwick_backup_age_seconds <= 2 * bailiwick_backup_interval_seconds
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "The backup that {{ $labels.instance }} sees is over 10 minutes old"
           runbook: docs/runbook.md#bailiwickbackuplate
+      - alert: BailiwickReviewOverdue
+        expr: bailiwick_overdue_reviews > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows a change of the law that no second person has reviewed in 72 hours"
+          runbook: docs/runbook.md#bailiwickreviewoverdue
       - alert: BailiwickRewriteLate
         expr: bailiwick_rewrite_age_seconds > 2 * 86400
         for: 15m

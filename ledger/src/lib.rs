@@ -16,6 +16,7 @@ mod packs;
 mod refusal;
 mod registry;
 mod report;
+mod retention;
 mod signing;
 mod staff;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use default_packs::{DEFAULT_PACK_FILES, default_packs};
 pub use ledger::Ledger;
 pub use refusal::LedgerRefusal;
 pub use registry::{DomainRecord, NodeRecord};
+pub use retention::RetentionLaw;
 pub use signing::domain::{DomainSigner, ProvenBytes, read_joining_key};
 pub use signing::keys::{PublicKey, SigningKey, sha256_hex};
 pub use signing::owners_file::{DomainOwners, OWNERS_FILE, OwnersFile};

@@ -144,7 +144,7 @@ impl PackArchive {
         }
     }
 
-    fn compile(&self, counts: impl Fn(&StoredPack) -> bool) -> CompiledPacks {
+    pub(crate) fn compile(&self, counts: impl Fn(&StoredPack) -> bool) -> CompiledPacks {
         let read = self.iter().filter(|s| counts(s)).map(|s| PackSource::Read(Arc::clone(&s.file)));
         let unreadable = self.unreadable.iter().filter_map(|text| PackFile::guess_id(text));
         let (set, faults) =

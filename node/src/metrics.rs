@@ -185,12 +185,29 @@ impl NodeMetrics {
             .as_ref()
             .map(|_| self.1.backup_age_seconds().unwrap_or(uptime));
         let rewrite_age = status.last_rewrite().map_or(uptime, |at| (now.0 - at.0) / 1000);
+        let context = &self.0.context;
+        let overdue = context.policy.read_ledger().count_overdue_reviews(context.domain(), now);
         let unreadable = status.unreadable_users.lock().values().sum();
         for (name, help, value) in [
             (
                 "backup_age_seconds",
                 "The age of the last good backup; 0 if none is set up",
                 backup_age.unwrap_or(0),
+            ),
+            (
+                "backup_interval_seconds",
+                "The time between two copies of the log; 0 if no backup is set up",
+                machine
+                    .config
+                    .storage
+                    .backup
+                    .as_ref()
+                    .map_or(0, |it| u64_to_i64(it.interval.as_secs())),
+            ),
+            (
+                "overdue_reviews",
+                "Tightenings of this domain that no second person has reviewed in time",
+                u64_to_i64(overdue as u64),
             ),
             (
                 "rewrite_age_seconds",

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{ApplicableLaw, JurisdictionRules, LimitKind, PackSet};
+use bailiwick_ledger::{Ledger, RetentionLaw};
 use jiff::civil::Date;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -31,6 +32,8 @@ pub struct PolicyResolver {
     /// True while another node of the domain knows statements that this one lacks.
     is_disputed: AtomicBool,
     cache: Mutex<ResolverCache>,
+    /// The times of retention, with the ledger that they follow from.
+    retention: Mutex<Option<(Arc<Ledger>, Arc<RetentionLaw>)>>,
 }
 
 #[derive(Default)]
@@ -47,7 +50,8 @@ impl PolicyResolver {
         domain: DomainId,
         leases: Arc<LawLeases>,
     ) -> Self {
-        Self { control, domain, leases, is_disputed: false.into(), cache: Mutex::default() }
+        let (cache, retention) = Default::default();
+        Self { control, domain, leases, is_disputed: false.into(), cache, retention }
     }
 
     /// Returns the time left of the lease on this domain's law; zero once it has expired.
@@ -93,7 +97,7 @@ impl PolicyResolver {
 
     /// Returns the ledger as this node has it.
     #[must_use]
-    pub fn read_ledger(&self) -> Arc<bailiwick_ledger::Ledger> {
+    pub fn read_ledger(&self) -> Arc<Ledger> {
         Arc::clone(&self.control.view().ledger)
     }
 
@@ -113,7 +117,30 @@ impl PolicyResolver {
         packs.packs().map(|file| file.pack().clone()).filter(is_own).collect()
     }
 
-    /// Returns the largest number of days among the packs whose people live in a domain.
+    /// Returns the times by which data are deleted.
+    #[must_use]
+    pub fn read_retention(&self) -> Arc<RetentionLaw> {
+        let (ledger, mut cached) = (self.read_ledger(), self.retention.lock());
+        cached.take_if(|(source, _)| !Arc::ptr_eq(source, &ledger));
+        let build = || (Arc::clone(&ledger), ledger.retention_in_force().into());
+        let (_, law) = cached.get_or_insert_with(build);
+        Arc::clone(law)
+    }
+
+    /// Returns the days for which a place keeps data. `None` if it never had a pack.
+    #[must_use]
+    pub fn find_days(&self, place: &Jurisdiction, kind: LimitKind, now: UnixMillis) -> Option<u32> {
+        self.read_retention().find_days(place, kind, now.utc_date()?)
+    }
+
+    /// Returns the most days for which a place of this domain keeps data.
+    #[must_use]
+    pub fn find_longest_days(&self, kind: LimitKind, now: UnixMillis) -> u32 {
+        let today = now.utc_date().unwrap_or_default();
+        self.read_retention().find_longest_days(&self.domain, kind, today)
+    }
+
+    /// Returns the largest number among the packs in force whose people live in a domain.
     #[must_use]
     pub fn find_longest_limit(&self, domain: &DomainId, kind: LimitKind, now: UnixMillis) -> u32 {
         let homes = self.list_homes(domain, now);

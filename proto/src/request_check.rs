@@ -43,7 +43,7 @@ checked_requests! {
     PutConsentRequest: |r| validate::validate_consent(r).map(drop);
     GetInterestsRequest: |r| validate::validate_revision(r.revision.clone()).map(drop);
     PutInterestsRequest: |r| validate::validate_interests(r).map(drop);
-    MoveRequest: |r| validate::parse_former_home(r).map(drop);
+    MoveRequest: |r| validate::parse_former_home(r).and(validate::parse_new_home(r)).map(drop);
     EraseRequest: |_| Ok(());
     ResetRequest: |_| Ok(());
     ComplaintRequest: validate::check_complaint;

@@ -29,7 +29,7 @@ mod row;
 mod text;
 mod time;
 
-pub use backend::{check_batch_size, count_asked_items, validate_token_request};
+pub use backend::{check_batch_size, count_asked_items, defer_batch_entry, validate_token_request};
 pub use event::{
     CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, UndoTarget, check_guest_events,
     validate_events, validate_import_row,
@@ -399,4 +399,16 @@ pub fn parse_decisions_before(request: &v1::ExportRequest) -> ValidationResult<O
 /// A [`Failure`] that names the field.
 pub fn parse_former_home(request: &v1::MoveRequest) -> ValidationResult<Option<Jurisdiction>> {
     validate_optional(request.from.clone(), |text| parse_id("from", &text))
+}
+
+/// Parses the new home of a move, if the request names one.
+///
+/// # Errors
+/// A [`Failure`] that names the field `to`.
+pub fn parse_new_home(request: &v1::MoveRequest) -> ValidationResult<Option<Jurisdiction>> {
+    if request.to.is_some() && (request.from.is_some() || request.erase_rest) {
+        let words = "to goes to the former home alone; send from and erase_rest to the new one";
+        return Err(Failure::invalid_field("to", words));
+    }
+    validate_optional(request.to.clone(), |text| parse_id("to", &text))
 }

@@ -26,6 +26,8 @@ use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 const PART_ITEMS_MAX: u32 = 2000;
 /// A short list counts as this many items, so a part has at most 100 lists.
 const LIST_ITEMS_MIN: u32 = 20;
+/// The bytes of all answers of a batch. The router holds them, and their JSON, until the last one has come.
+const BATCH_BYTES_MAX: usize = 32 << 20;
 
 pub(crate) type HandlerResult<T> = Result<T, Failure>;
 
@@ -64,19 +66,34 @@ impl RouterState {
         let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
         batch.check()?;
         check_batch_size(key, batch.requests.len(), admitted.patience)?;
-        let (mut rest, mut answers) = (batch.requests.into_iter().peekable(), Vec::new());
-        while rest.peek().is_some() {
+        let (mut answers, mut bytes) = (Vec::new(), 0);
+        let deferred = Some(validate::defer_batch_entry());
+        while answers.len() < batch.requests.len() {
             let mut items = 0;
-            let mut fits = |entry: &_| {
+            let fits = |entry: &&_| {
                 items += validate::count_asked_items(entry).max(LIST_ITEMS_MIN);
                 items <= PART_ITEMS_MAX
             };
-            let requests = Vec::from_iter(std::iter::from_fn(|| rest.next_if(&mut fits)));
+            let rest = batch.requests.iter().skip(answers.len());
+            let requests = Vec::from_iter(rest.take_while(fits).cloned());
             let deadline = admitted.started_at + admitted.patience;
             self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
             let part: v1::RecommendBatchResponse =
                 self.forward(admitted, &v1::RecommendBatchRequest { requests }).await?;
-            answers.extend(part.answers);
+            let answered = answers.len();
+            bytes += part.encoded_len();
+            answers.extend(part.answers.into_iter().take_while(|it| it.error != deferred));
+            if answers.len() == answered {
+                return Err(Failure::broken("a node has answered no request of the batch"));
+            }
+            if bytes > BATCH_BYTES_MAX {
+                let words = format!(
+                    "the answers to the first {} requests have over {} MiB; send fewer requests, or include less",
+                    answers.len(),
+                    BATCH_BYTES_MAX >> 20
+                );
+                return Err(Failure::invalid_field("requests", words));
+            }
         }
         answers.iter().for_each(|answer| self.count_variant(answer));
         Ok(v1::RecommendBatchResponse { answers })

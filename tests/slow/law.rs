@@ -121,11 +121,46 @@ async fn staff_change_the_law_by_command_line() {
     loosen_and_withdraw(&desk).await;
     suspend_and_lift(&desk).await;
     host_and_lose_a_pack(&desk).await;
+    shorten_a_time(&desk).await;
     refuse_without_right(&desk);
     refuse_bad_files(&desk);
     desk.assert_says("log", 0, "ben approved EU-DE version 3");
     let replay = crate::audit::run_audit(&desk.cluster, &["replay"]);
     assert_eq!(replay["ok"], true, "each decision follows from the law of its time: {replay}");
+}
+
+/// Ada writes 18 for 180.
+async fn shorten_a_time(desk: &StaffDesk) {
+    let user = TestUser::new(&desk.cluster, "buyer", "EU-DE");
+    user.set_consent(json!({"consent": "granted"})).await;
+    let at = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(60 * 24);
+    user.store_events(&json!([{"id": "1", "kind": "like", "item": "a", "at": at.to_string()}]))
+        .await;
+    let count_after_compact = || async {
+        let compact = Command::new(BINARY)
+            .args(["cluster", "compact", "--domain", "eu"])
+            .current_dir(&desk.folder)
+            .output();
+        assert!(compact.as_ref().unwrap().status.success(), "{compact:?}");
+        user.export().await.unwrap().events.len()
+    };
+    let slip =
+        format!("{STRICTER_RULE}[[limits]]\nevents_days = 18\ncite = '§ 1'\nstatus = 'firm'\n");
+    desk.write_file("slip.toml", write_germany(90, &slip));
+    let id = desk.begin_draft("draft slip.toml");
+    desk.run_json(&format!("submit {id} --as ada"));
+    desk.assert_says(
+        &format!("approve {id} --yes --as ben"),
+        0,
+        "1 events and 0 unused profiles would expire",
+    );
+    desk.run_json(&format!("activate {id} --as ada"));
+    assert_eq!(count_after_compact().await, 1);
+    desk.assert_says(&format!("approve {id} --yes --as cleo"), 0, "would expire");
+    let has_expired = || async {
+        (count_after_compact().await == 0).then_some(()).ok_or("it is kept".to_owned())
+    };
+    eventually("the review has reached the leader", PATIENCE, has_expired).await;
 }
 
 async fn tighten(desk: &StaffDesk) {

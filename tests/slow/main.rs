@@ -16,6 +16,7 @@ mod law;
 mod learning;
 mod next_item;
 mod residency;
+mod restore;
 mod shipping;
 mod shop;
 mod tls;

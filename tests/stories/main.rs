@@ -13,12 +13,14 @@
 
 mod backend;
 mod bad_input;
+mod bounds;
 mod desk;
 mod erasure;
 mod everyday_input;
 mod last_word;
 mod lists;
 mod merge;
+mod person;
 mod policy_model;
 mod report;
 

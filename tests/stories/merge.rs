@@ -9,14 +9,14 @@ use crate::backend::{expect, expect_refusal};
 use crate::cluster;
 use crate::erasure::erase;
 
-const MERGE: &str = "POST /v1/me/merge";
+pub const MERGE: &str = "POST /v1/me/merge";
 
-async fn create_users(name: &str, home: &str) -> [TestUser<'static>; 2] {
+pub async fn create_users(name: &str, home: &str) -> [TestUser<'static>; 2] {
     let cluster = cluster().await;
     ["account", "guest"].map(|role| TestUser::new(cluster, &format!("{name}-{role}"), home))
 }
 
-async fn merge(account: &TestUser<'_>, guest: &TestUser<'_>) -> Value {
+pub async fn merge(account: &TestUser<'_>, guest: &TestUser<'_>) -> Value {
     expect(&account.client_at(&account.home_domain()), MERGE, json!({"token": guest.mint_token()}))
         .await
 }

@@ -86,6 +86,20 @@ fn the_settings_of_the_guide_read_each_provider_s_token() {
 }
 
 #[test]
+fn one_tenant_names_the_scopes_of_users_and_of_programs_in_two_claims() {
+    let settings = "issuer = 'tenant'\ndefault_home = 'FR'\nclaims = { scope = ['scp', 'roles'] }";
+    for (scp, roles, expected) in [
+        (json!("events"), Value::Null, "events"),
+        (Value::Null, json!(["items:write"]), "items:write"),
+        (json!("events"), json!(["reader"]), "events"),
+    ] {
+        let claims =
+            json!({"iss": "tenant", "aud": "bailiwick", "sub": "u1", "scp": scp, "roles": roles});
+        assert_eq!(read_token(settings, claims).0, Ok(format!("u1 EU-FR {expected}")));
+    }
+}
+
+#[test]
 fn the_advice_names_the_setting_that_a_token_needs() {
     let only_issuer =
         |claims: &Value| format!("issuer = {}\naudience = 'api://default'", claims["iss"]);

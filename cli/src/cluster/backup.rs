@@ -1,16 +1,23 @@
 //! `bailiwick backup` and `bailiwick restore`.
 
+use std::future::ready;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bailiwick_node::backup::{BackupError, BackupReader, restore_node};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{BackupOrder, RestoreOrder};
 use clap::{Args, Subcommand};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::timeout;
 
 use super::OperatorSession;
 use super::args::AccessArgs;
 use crate::setup::{OperationError, print_line};
+
+const LEDGER_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
@@ -116,6 +123,23 @@ impl BackupArgs {
 }
 
 impl OperatorSession {
+    /// Waits until the backup has a revocation, or says that it does not. A restore would undo it until then.
+    pub(super) async fn back_up_ledger(&self) {
+        let Ok(survey) = self.fetch_report().await else { return };
+        if survey.statuses_in(self.domain()).all(|node| node.backup_age_seconds.is_none()) {
+            return;
+        }
+        let order = Action::Backup(BackupOrder::Ledger.into());
+        let calls = self.own_nodes(&survey).map(|node| self.send_to(node, order.clone()));
+        let is_copied = FuturesUnordered::from_iter(calls)
+            .any(|answer| ready(answer.is_ok_and(|lines| !lines.is_empty())));
+        if timeout(LEDGER_COPY_TIMEOUT, is_copied).await != Ok(true) {
+            eprintln!(
+                "warning: the backup does not have this yet, so a restore would undo it; see `bailiwick status`, and run `bailiwick backup now`"
+            );
+        }
+    }
+
     async fn order_backup(&self, order: BackupOrder) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         print_line(format_args!("Domain {}", self.domain()));

@@ -16,14 +16,17 @@ use crate::setup::{OperationError, print_line};
 
 impl OperatorSession {
     pub(super) async fn revoke(&self, args: &RevokeArgs) -> Result<(), OperationError> {
-        match (&args.name, &args.certificate, &args.invitation) {
+        let revoked = match (&args.name, &args.certificate, &args.invitation) {
             (Some(name), ..) => self.revoke_name(name).await,
             (_, Some(file), _) => {
                 self.revoke_key(CertificateDetails::from_file(file)?.key_hash()).await
             }
             (.., Some(line)) => self.revoke_invitation(line).await,
             _ => self.revoke_former_issuers().await,
-        }
+        };
+        revoked?;
+        self.back_up_ledger().await;
+        Ok(())
     }
 
     async fn revoke_key(&self, key: Vec<u8>) -> Result<(), OperationError> {

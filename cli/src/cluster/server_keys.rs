@@ -76,40 +76,60 @@ fn describe_key(key: &ServerKey) -> String {
 
 impl KeyArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        let revoked = match self.command {
+        match self.command {
             KeyCommand::Create(args) => {
-                return OperatorSession::open(&self.access.with_dev_domain())?
-                    .create_key(args)
-                    .await;
+                OperatorSession::open(&self.access.with_dev_domain())?.create_key(args).await
             }
-            KeyCommand::List => None,
-            KeyCommand::Revoke { name } => Some(name.to_string()),
-        };
-        let mut is_found = false;
-        for access in self.access.for_each_domain() {
-            let session = OperatorSession::open(&access)?;
-            let mut keys = session.fetch_report().await?.report.server_keys;
-            keys.retain(|key| revoked.as_ref().is_none_or(|name| key.name == *name));
-            is_found |= !keys.is_empty();
-            match revoked.as_ref().filter(|_| !keys.is_empty()) {
-                Some(name) => {
-                    session.state_at_all_nodes(Action::RevokeServerKey(name.clone())).await?;
-                    print_line(format_args!("The key {name} of {} is revoked.", session.domain()));
+            KeyCommand::List => {
+                let domains = fetch_keys(&self.access).await?;
+                let mut keys = domains.iter().flat_map(|(_, keys)| keys).peekable();
+                if keys.peek().is_none() {
+                    print_line("There is no key. `bailiwick key create NAME` makes one.");
                 }
-                None => keys.iter().map(describe_key).for_each(print_line),
+                keys.map(describe_key).for_each(print_line);
+                Ok(())
             }
+            KeyCommand::Revoke { name } => revoke_key(&self.access, &name).await,
         }
-        match (is_found, revoked) {
-            (false, Some(name)) => {
-                return Err(OperationError::refused(format!(
-                    "there is no key {name}; `bailiwick key list` shows them"
-                )));
-            }
-            (false, None) => print_line("There is no key. `bailiwick key create NAME` makes one."),
-            (true, _) => {}
-        }
-        Ok(())
     }
+}
+
+async fn fetch_keys(
+    access: &AccessArgs,
+) -> Result<Vec<(OperatorSession, Vec<ServerKey>)>, OperationError> {
+    let mut domains = Vec::new();
+    for access in access.for_each_domain() {
+        let session = OperatorSession::open(&access)?;
+        let keys = session.fetch_report().await?.report.server_keys;
+        domains.push((session, keys));
+    }
+    Ok(domains)
+}
+
+async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), OperationError> {
+    let mut domains = fetch_keys(access).await?;
+    domains.iter_mut().for_each(|(_, keys)| keys.retain(|key| key.name == name.as_str()));
+    domains.retain(|(_, keys)| !keys.is_empty());
+    let live = domains.iter().filter(|(_, keys)| keys.iter().any(|key| !key.is_revoked));
+    let live = Vec::from_iter(live.map(|(session, _)| session));
+    let session = match (live.as_slice(), domains.first()) {
+        ([session], _) => *session,
+        ([], Some((session, _))) => session,
+        ([], None) => {
+            let words = format!("there is no key {name}; `bailiwick key list` shows them");
+            return Err(OperationError::refused(words));
+        }
+        (several, _) => {
+            let names = Vec::from_iter(several.iter().map(|session| session.domain())).join(", ");
+            let words =
+                format!("the domains {names} each have a key {name}; name one with --domain");
+            return Err(OperationError::refused(words));
+        }
+    };
+    session.state_at_all_nodes(Action::RevokeServerKey(name.to_string())).await?;
+    session.back_up_ledger().await;
+    print_line(format_args!("The key {name} of {} is revoked.", session.domain()));
+    Ok(())
 }
 
 impl OperatorSession {

@@ -234,12 +234,21 @@ impl OperatorSession {
         answer.map(|answer| answer.into_inner().lines).map_err(node_error(address))
     }
 
-    /// Gives one node an order, and prints its answer. Orders carry keys, so no other node may answer at its address.
+    /// Gives one node an order, and prints its answer.
     pub(super) async fn apply_at(
         &self,
         node: &KnownNode,
         action: Action,
     ) -> Result<(), OperationError> {
+        self.send_to(node, action).await.map(|lines| lines.into_iter().for_each(print_line))
+    }
+
+    /// Gives one node an order. Orders carry keys, so no other node may answer at its address.
+    pub(super) async fn send_to(
+        &self,
+        node: &KnownNode,
+        action: Action,
+    ) -> Result<Vec<String>, OperationError> {
         let exactly = ExpectedPeer::Exactly(ProcessIdentity {
             cluster: self.folder.bundle.cluster.clone(),
             domain: self.folder.domain.clone(),
@@ -247,11 +256,8 @@ impl OperatorSession {
             role: ProcessRole::Node,
             name: node.name.parse().map_err(OperationError::refused)?,
         });
-        let lines = self
-            .send(&node.edge_address.parse().map_err(OperationError::refused)?, exactly, action)
-            .await?;
-        lines.into_iter().for_each(print_line);
-        Ok(())
+        self.send(&node.edge_address.parse().map_err(OperationError::refused)?, exactly, action)
+            .await
     }
 
     /// Gives all nodes of the domain an order. One that fails does not keep it from the others.

@@ -79,21 +79,45 @@ const US_STATES: [(&str, &str); 52] = [
     ("wyoming", "WY"),
 ];
 
+const CANADIAN_PROVINCES: [(&str, &str); 14] = [
+    ("alberta", "AB"),
+    ("british columbia", "BC"),
+    ("manitoba", "MB"),
+    ("new brunswick", "NB"),
+    ("newfoundland and labrador", "NL"),
+    ("northwest territories", "NT"),
+    ("nova scotia", "NS"),
+    ("nunavut", "NU"),
+    ("ontario", "ON"),
+    ("prince edward island", "PE"),
+    ("quebec", "QC"),
+    ("québec", "QC"),
+    ("saskatchewan", "SK"),
+    ("yukon", "YT"),
+];
+
+/// Returns the code of a state of `US` or a province of `CA` by its English name, such as `NY`.
+#[must_use]
+pub fn find_state_code(country: &str, name: &str) -> Option<&'static str> {
+    let states: &[_] = match country {
+        "US" => &US_STATES,
+        "CA" => &CANADIAN_PROVINCES,
+        _ => return None,
+    };
+    let name = name.trim().to_lowercase();
+    states.iter().find(|(known, _)| *known == name).map(|(_, code)| *code)
+}
+
 /// Returns the jurisdiction of a country (ISO 3166-1 alpha-2, or empty) and a region in free text.
 ///
 /// # Errors
 /// [`IdError`] if the country has characters that no jurisdiction may have.
 pub fn resolve_jurisdiction(country: &str, region: &str) -> Result<Jurisdiction, IdError> {
     let country = country.to_ascii_uppercase();
-    let region = region.to_lowercase();
-    Jurisdiction::new(match country.as_str() {
-        "" => UNKNOWN_COUNTRY.to_owned(),
-        "GB" => "UK".to_owned(),
-        "US" => match US_STATES.iter().find(|(name, _)| *name == region) {
-            Some((_, state)) => format!("US-{state}"),
-            None => country,
-        },
-        "CA" if region == "quebec" || region == "québec" => "CA-QC".to_owned(),
+    Jurisdiction::new(match (country.as_str(), find_state_code(&country, region)) {
+        ("", _) => UNKNOWN_COUNTRY.to_owned(),
+        ("GB", _) => "UK".to_owned(),
+        ("US", Some(state)) | ("CA", Some(state @ "QC")) => format!("{country}-{state}"),
         _ if is_eu_member(&country) => format!("EU-{country}"),
         _ => country,
     })

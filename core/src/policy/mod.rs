@@ -52,9 +52,9 @@ pub use rule::{
 };
 pub use set::{
     ApplicableLaw, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
-    PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, ResolvedPack,
-    StrictReason, Suspension, SuspensionScope, SuspensionTarget, WarningKind, compare_sets,
-    diff_packs, diff_sets,
+    PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, PlaceRetention,
+    ResolvedPack, StrictReason, Suspension, SuspensionScope, SuspensionTarget, WarningKind,
+    compare_sets, diff_packs, diff_sets,
 };
 pub use signal::{AlgorithmVariant, Signal, SignalSet};
 pub use terms::{

@@ -107,10 +107,7 @@ pub(super) async fn restore_domains(plan: &ClusterPlan, folder: &Path) -> Result
         let lines = restored.map_err(|error| {
             DevError::Config(format!("--restore: domain {}: {error}", node.domain))
         })?;
-        lines
-            .iter()
-            .filter(|line| line.contains("is restored"))
-            .for_each(|line| eprintln!("{line}"));
+        lines.iter().filter(|line| line.contains(" up to ")).for_each(|line| eprintln!("{line}"));
     }
     Ok(())
 }

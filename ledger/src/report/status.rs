@@ -63,13 +63,22 @@ impl Ledger {
         let unsigned = Some(unsigned.count()).filter(|count| *count > 0).map(|count| {
             format!("{count} packs are unsigned; they hold until their owners sign newer versions")
         });
-        let late = self.drafts.values().filter(|d| review_due(d).is_some_and(|due| due < now));
-        let late = late.map(|draft| {
+        let late = self.list_overdue(now).map(|draft| {
             format!("the review of draft {} is overdue; a second person must approve it", draft.id)
         });
         let faults = self.packs.newest().faults.iter();
         let faults = faults.map(|fault| format!("a stored pack does not count: {fault}"));
         domains.chain(unsigned).chain(late).chain(faults).collect()
+    }
+
+    /// Returns the number of a domain's tightenings whose second review is overdue.
+    #[must_use]
+    pub fn count_overdue_reviews(&self, domain: &DomainId, now: UnixMillis) -> usize {
+        self.list_overdue(now).filter(|draft| draft.domain == *domain).count()
+    }
+
+    fn list_overdue(&self, now: UnixMillis) -> impl Iterator<Item = &DraftRecord> {
+        self.drafts.values().filter(move |draft| review_due(draft).is_some_and(|due| due < now))
     }
 
     /// Returns one draft of a domain, with its file.

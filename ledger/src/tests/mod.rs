@@ -3,6 +3,7 @@
 mod changes;
 mod machines;
 mod owners;
+mod retention;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{AgeBand, Consent, DecisionInput, RequestFacts, Service, decide};

@@ -5,13 +5,33 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ids::{NodeName, UnixMillis};
 use bailiwick_proto::store::BackupManifest;
 
-use super::{BackupError, BackupStore};
+use super::store::PART_BYTES;
+use super::{BackupError, BackupRound, BackupStore};
 use crate::decision_log::folder::{DECISIONS_DIR, LogExpiry, list_files, list_logs};
 
 pub(super) const MODELS_DIR: &str = "models";
+/// An object can't be appended to. A shorter last part is sent again in each round.
+const RESENT_BYTES_MAX: u64 = 64 << 10;
+/// A longer one waits until it has grown by this share, or for the next of these times.
+const GROWTH_DIVISOR: u64 = 4;
+const RESEND_INTERVAL_MS: i64 = 10 * 60 * 1000;
+
+/// Returns whether a file's new bytes can wait, since they are few beside those that would be sent again.
+fn can_wait(copied: u64, length: u64, copied_ms: i64, now: UnixMillis) -> bool {
+    let resent = copied % PART_BYTES;
+    resent > RESENT_BYTES_MAX
+        && (copied..copied + resent / GROWTH_DIVISOR).contains(&length)
+        && copied_ms / RESEND_INTERVAL_MS == now.0 / RESEND_INTERVAL_MS
+}
+
+/// Returns whether a name is that of a log, such as `eu-west-1.42`. File managers leave others in a shared folder.
+fn is_log_name(name: &str) -> bool {
+    let parts = name.rsplit_once('.');
+    parts.is_some_and(|(node, id)| node.parse::<NodeName>().is_ok() && id.parse::<u64>().is_ok())
+}
 
 impl BackupStore {
     /// Without a `data_dir`, it only makes sure that there is a manifest.
@@ -19,26 +39,26 @@ impl BackupStore {
         &self,
         data_dir: Option<&PathBuf>,
         now: UnixMillis,
-        is_full: bool,
+        round: BackupRound,
     ) -> Result<(), BackupError> {
         let Some(data_dir) = data_dir else { return self.open_mirror(MODELS_DIR).await.map(drop) };
         let mut files = list_files(&data_dir.join(MODELS_DIR)).map_err(BackupError::other)?;
         files.retain(|name, _| name.ends_with(".model") || name.ends_with(".card"));
-        self.copy_folder(MODELS_DIR, files, now, is_full).await
+        self.copy_folder(MODELS_DIR, files, now, round).await
     }
 
     pub(super) async fn copy_decisions(
         &self,
         data_dir: &Path,
         now: UnixMillis,
-        is_full: bool,
+        round: BackupRound,
     ) -> Result<(), BackupError> {
         for (log, dir) in list_logs(&data_dir.join(DECISIONS_DIR)).map_err(BackupError::other)? {
             self.copy_folder(
                 &format!("{DECISIONS_DIR}/{log}"),
                 list_files(&dir).map_err(BackupError::other)?,
                 now,
-                is_full,
+                round,
             )
             .await?;
         }
@@ -52,6 +72,12 @@ impl BackupStore {
             let mut kept = known.clone();
             kept.files.retain(|name, _| !expiry.has_expired(name));
             self.replace_files(&folder, &known, &kept).await?;
+            // No manifest names the files whose deletion failed before a restart.
+            for name in self.list(&folder).await? {
+                if expiry.has_expired(&name) {
+                    self.discard_folder(&format!("{folder}/{name}")).await;
+                }
+            }
         }
         Ok(())
     }
@@ -61,6 +87,7 @@ impl BackupStore {
             .list(DECISIONS_DIR)
             .await?
             .iter()
+            .filter(|log| is_log_name(log))
             .map(|log| format!("{DECISIONS_DIR}/{log}"))
             .collect())
     }
@@ -81,7 +108,7 @@ impl BackupStore {
         folder: &str,
         files: BTreeMap<String, PathBuf>,
         now: UnixMillis,
-        is_full: bool,
+        round: BackupRound,
     ) -> Result<(), BackupError> {
         let mut mirrored = BackupManifest { at_ms: now.0, ..BackupManifest::default() };
         let known = self.open_mirror(folder).await?;
@@ -92,7 +119,12 @@ impl BackupStore {
             else {
                 continue;
             };
-            let copied = known.files.get(&name).copied().filter(|_| !is_full);
+            let copied = known.files.get(&name).copied().filter(|_| round != BackupRound::Full);
+            let length = copied
+                .filter(|copied| {
+                    round == BackupRound::Timed && can_wait(*copied, length, known.at_ms, now)
+                })
+                .unwrap_or(length);
             if copied != Some(length) {
                 self.put_file(
                     &format!("{folder}/{name}"),
@@ -118,9 +150,33 @@ impl BackupStore {
         }
         for name in old.files.keys() {
             if !new.files.contains_key(name) {
-                self.delete_folder(&format!("{folder}/{name}")).await?;
+                self.discard_folder(&format!("{folder}/{name}")).await;
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_new_decisions_do_not_send_a_long_part_in_each_round() {
+        let (copied, now) = (PART_BYTES + (1 << 20), UnixMillis(30_000));
+        assert!(can_wait(copied, copied + 159, 0, now));
+        assert!(!can_wait(copied, copied + 159, 0, now.plus_ms(RESEND_INTERVAL_MS)));
+        assert!(!can_wait(copied, copied + (1 << 19), 0, now));
+        assert!(!can_wait(PART_BYTES + 900, PART_BYTES + 901, 0, now));
+    }
+
+    #[test]
+    fn the_leavings_of_file_managers_are_no_logs() {
+        assert!(is_log_name("eu-west-1.8271"));
+        for name in
+            [".DS_Store", "@eaDir", "Thumbs.db", "._eu-west-1.8271", "eu-west-1.8271 (copy)"]
+        {
+            assert!(!is_log_name(name), "{name}");
+        }
     }
 }

@@ -10,8 +10,11 @@
 //! Each object is sealed under a key of the domain, and bound to its name. A manifest is written after what it names.
 //! No chain is ever rewritten: an erased user leaves the backup when the chains before the erasure expire.
 
+mod bucket_state;
+mod chains;
 mod files;
 mod reader;
+mod recovery_point;
 mod restore;
 mod s3;
 mod store;
@@ -76,9 +79,7 @@ pub struct BackupSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The folder or the bucket refuses.
-    #[error(
-        "the place of the backup refuses: {0}; check `storage.backup`, and the rights or the AWS_ variables"
-    )]
+    #[error("the place of the backup refuses: {0}; {mend}", mend = advise_on_refusal(.0))]
     Refused(String),
     /// An object is missing, cut or changed.
     #[error("{name} in the backup {what}")]
@@ -101,7 +102,29 @@ pub enum BackupError {
     Other(String),
 }
 
+fn advise_on_refusal(causes: &str) -> &'static str {
+    if causes.contains("certificate") {
+        "name the bucket's CA in SSL_CERT_FILE or AWS_CA_BUNDLE"
+    } else if causes.contains("error sending request") {
+        "check AWS_ENDPOINT, its scheme and port, and that the network lets it through"
+    } else {
+        "check `storage.backup`, and the rights or the AWS_ variables"
+    }
+}
+
 impl BackupError {
+    /// Names all causes. The outer errors of a failed call say only that it failed.
+    fn refused(error: impl std::error::Error) -> Self {
+        let mut words = error.to_string();
+        for cause in std::iter::successors(error.source(), |cause| cause.source()) {
+            let cause = cause.to_string();
+            if !words.contains(&cause) {
+                words = format!("{words}: {cause}");
+            }
+        }
+        Self::Refused(Vec::from_iter(words.split_whitespace()).join(" "))
+    }
+
     fn other(error: impl std::fmt::Display) -> Self {
         Self::Other(error.to_string())
     }

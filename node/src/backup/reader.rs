@@ -5,12 +5,13 @@ use bailiwick_net::{ProcessIdentity, TlsCredentials};
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::types::Entry;
 use bailiwick_raft::types::codec::Encode as _;
+use futures::future::join_all;
 use prost::Message as _;
 use ring::rand::SystemRandom;
 
+use super::chains::{chain_folder, parse_pair};
 use super::files::MODELS_DIR;
-use super::store::{SPARE_DIR, list_parts};
-use super::writer::{chain_folder, parse_pair};
+use super::store::{FETCHED_OBJECTS_MAX, SPARE_DIR};
 use super::{BackupError, BackupStore};
 use crate::config::NodeConfig;
 use crate::crypto::{KekRing, keys};
@@ -174,17 +175,14 @@ impl BackupReader {
         self.verify_file(&format!("{}/snapshot", chain_folder(group, chain)), chain.snapshot_bytes)
             .await?;
         let (objects, gap) = self.list_log(group, chain).await?;
-        for name in objects {
-            self.read_entries(&name).await?;
+        for names in objects.chunks(FETCHED_OBJECTS_MAX) {
+            self.read_objects(names).await.into_iter().try_for_each(|entries| entries.map(drop))?;
         }
         gap
     }
 
     async fn verify_file(&self, name: &str, length: u64) -> Result<(), BackupError> {
-        for (part, _, bytes) in list_parts(name, length) {
-            self.store.get_part(&part, bytes).await?;
-        }
-        Ok(())
+        self.store.read_file(name, length, |_| Ok(())).await
     }
 
     /// Checks that the keys at hand open the users of a backup.
@@ -228,7 +226,15 @@ impl BackupReader {
         Ok((objects, if reached >= chain.last_index { Ok(()) } else { Err(missing()) }))
     }
 
-    pub(super) async fn read_entries(&self, name: &str) -> Result<Vec<Entry>, BackupError> {
+    /// Reads several objects of a log at once.
+    pub(super) async fn read_objects(
+        &self,
+        names: &[String],
+    ) -> Vec<Result<Vec<Entry>, BackupError>> {
+        join_all(Vec::from_iter(names.iter().map(|name| self.read_entries(name)))).await
+    }
+
+    async fn read_entries(&self, name: &str) -> Result<Vec<Entry>, BackupError> {
         let object =
             BackupEntries::decode(&self.store.get(name).await?[..]).map_err(BackupError::other)?;
         object

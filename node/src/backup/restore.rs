@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bailiwick_base::durable;
 use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::ProcessIdentity;
 use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_proto::store::BackupChain;
@@ -23,12 +24,14 @@ use bailiwick_raft::wal::{LogOptions, RealDisk, WriteAheadLog};
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 
+use super::chains::chain_folder;
 use super::reader::{find_unbroken, format_time, open_with_keys};
-use super::store::list_parts;
-use super::writer::chain_folder;
+use super::recovery_point::RecoveryPoint;
+use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::cluster::TERM_JUMP;
 use crate::config::NodeConfig;
+use crate::control::ControlState;
 use crate::crypto::KeyRing;
 use crate::decision_log::folder::find_place;
 use crate::start::replicas::{build_wide_machine, open_group};
@@ -36,6 +39,8 @@ use crate::users::{AppliedPart, RowCipher, UsersMachine};
 
 /// More entries than a group takes between two copies of its log.
 const INDEX_JUMP: u64 = 1 << 24;
+/// A chain may begin with the snapshot of the last daily rewrite.
+const SNAPSHOT_AGE_MS_MAX: i64 = 2 * DAY_MS;
 /// The directory in which the node is put together. Its entries move up at the end, `meta` last.
 const UNFINISHED_DIR: &str = "restore.part";
 const RESTORED_ENTRIES: [&str; 5] = ["log", "snapshots", "models", "decisions", "meta"];
@@ -47,6 +52,7 @@ struct NodeRestore {
     ring: Arc<dyn KeyRing>,
     log: WriteAheadLog,
     store: StateStore,
+    control: Arc<ControlState>,
     report: Vec<String>,
 }
 
@@ -55,6 +61,12 @@ struct NodeRestore {
 struct CommandTime {
     #[prost(int64, tag = "2")]
     at_ms: i64,
+}
+
+fn read_command_time(entry: &Entry) -> Option<UnixMillis> {
+    let EntryPayload::Normal(command) = &entry.payload else { return None };
+    let time = <CommandTime as prost::Message>::decode(&command.as_bytes()[..]).ok()?;
+    Some(UnixMillis(time.at_ms)).filter(|at| at.0 > 0)
 }
 
 /// Checks that a directory holds no node's data.
@@ -135,14 +147,15 @@ async fn restore_into(
         ring: Arc::new(ring),
         log,
         store,
+        control: Arc::default(),
         report: Vec::new(),
     };
-    let mut has_other_domains = false;
+    let (mut has_other_domains, mut point) = (false, RecoveryPoint::default());
     for group in restore.backup.groups.clone() {
         if group.pinned_to().is_none() && has_other_domains {
             continue;
         }
-        let (mut log, mut machine) = restore.replay_group(&group).await?;
+        let (mut log, mut machine, reached) = restore.replay_group(&group).await?;
         let members = machine.reader().applied_state().membership;
         has_other_domains = !options.whole_cluster
             && members.membership().nodes().any(|(_, it)| it.domain != restore.identity.domain);
@@ -151,9 +164,11 @@ async fn restore_into(
             restore.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
             continue;
         }
+        point.note_group(&group, reached);
         restore.take_over(&mut log, &mut machine).await.map_err(BackupError::other)?;
     }
     restore.copy_files(path).await?;
+    restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
     Ok(restore.report)
 }
 
@@ -178,10 +193,11 @@ impl NodeRestore {
         Ok(false)
     }
 
+    /// Also returns the time up to which the whole log was applied.
     async fn replay_group(
         &mut self,
         group: &GroupId,
-    ) -> Result<(GroupLog, GroupStateMachine), BackupError> {
+    ) -> Result<(GroupLog, GroupStateMachine, UnixMillis), BackupError> {
         let name = group.to_string();
         self.tolerate(
             self.backup.store.get_manifest(&name).await.map(drop),
@@ -197,7 +213,10 @@ impl NodeRestore {
                 UsersMachine::new(cipher.into(), Arc::default())
                     .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter)),
             ),
-            Err(_) => build_wide_machine(group, Default::default()),
+            Err(_) => build_wide_machine(
+                group,
+                (Arc::clone(&self.control), Arc::default(), Arc::default()),
+            ),
         };
         let opened = open_group(
             &self.log,
@@ -216,16 +235,17 @@ impl NodeRestore {
         for (first, chain) in early.rev() {
             let installed = self.install_snapshot(&mut machine, group, chain).await;
             if self.tolerate(installed, "an earlier snapshot stands in")? {
-                let applied = self.apply_log(&mut machine, group, unbroken.split_at(first).1).await;
+                let mut reached = UnixMillis(chain.began_ms - SNAPSHOT_AGE_MS_MAX);
+                let chains = unbroken.split_at(first).1;
+                let applied = self.apply_log(&mut machine, group, chains, &mut reached).await;
                 if self
                     .tolerate(applied, "all that followed is lost, also erasures and withdrawals")?
                 {
-                    let reached =
-                        UnixMillis(manifest.at_ms).min(until.unwrap_or(UnixMillis(i64::MAX)));
-                    self.report
-                        .push(format!("{group} is restored up to {}.", format_time(reached)));
+                    reached = UnixMillis(manifest.at_ms);
+                    let shown = format_time(reached.min(until.unwrap_or(reached)));
+                    self.report.push(format!("{group} is restored up to {shown}."));
                 }
-                return Ok((log, machine));
+                return Ok((log, machine, reached));
             }
         }
         let earliest =
@@ -243,13 +263,9 @@ impl NodeRestore {
     ) -> Result<(), BackupError> {
         let mut receiver =
             machine.receive_snapshot(chain.snapshot_bytes).map_err(BackupError::other)?;
-        for (part, _, bytes) in
-            list_parts(&format!("{}/snapshot", chain_folder(group, chain)), chain.snapshot_bytes)
-        {
-            receiver
-                .write(&self.backup.store.get_part(&part, bytes).await?)
-                .map_err(BackupError::other)?;
-        }
+        let name = format!("{}/snapshot", chain_folder(group, chain));
+        let write = |part: &[u8]| receiver.write(part).map_err(BackupError::other);
+        self.backup.store.read_file(&name, chain.snapshot_bytes, write).await?;
         let file = receiver
             .finish(chain.snapshot_sha256[..].try_into().unwrap_or_default())
             .map_err(BackupError::other)?;
@@ -262,31 +278,27 @@ impl NodeRestore {
         machine: &mut GroupStateMachine,
         group: &GroupId,
         chains: &[BackupChain],
+        reached: &mut UnixMillis,
     ) -> Result<(), BackupError> {
         let until =
             self.options.until_ms.map(UnixMillis).filter(|_| matches!(group, GroupId::Catalog(_)));
-        let is_too_late = |entry: &Entry| match (&entry.payload, until) {
-            (EntryPayload::Normal(command), Some(until)) => {
-                <CommandTime as prost::Message>::decode(&command.as_bytes()[..])
-                    .is_ok_and(|time| time.at_ms > until.0)
-            }
-            _ => false,
-        };
         for chain in chains {
             let (objects, gap) = self.backup.list_log(group, chain).await?;
-            for name in objects {
-                let (mut entries, applied) = (
-                    self.backup.read_entries(&name).await?,
-                    machine.reader().applied_state().applied_index(),
-                );
-                entries.retain(|entry| entry.log_id.index > applied);
-                entries
-                    .iter_mut()
-                    .filter(|entry| is_too_late(entry))
-                    .for_each(|entry| entry.payload = EntryPayload::Blank);
-                let entries =
-                    futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
-                machine.apply(entries).await.map_err(BackupError::other)?;
+            for names in objects.chunks(FETCHED_OBJECTS_MAX) {
+                for entries in self.backup.read_objects(names).await {
+                    let (mut entries, applied) =
+                        (entries?, machine.reader().applied_state().applied_index());
+                    entries.retain(|entry| entry.log_id.index > applied);
+                    *reached = entries.iter().rev().find_map(read_command_time).unwrap_or(*reached);
+                    for entry in &mut entries {
+                        if until.is_some() && read_command_time(entry) > until {
+                            entry.payload = EntryPayload::Blank;
+                        }
+                    }
+                    let entries =
+                        futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
+                    machine.apply(entries).await.map_err(BackupError::other)?;
+                }
             }
             gap?;
         }
@@ -344,10 +356,8 @@ impl NodeRestore {
 
     async fn copy_file(&self, name: &str, length: u64, path: &Path) -> Result<(), BackupError> {
         let mut file = File::create(path).map_err(BackupError::other)?;
-        for (part, _, bytes) in list_parts(name, length) {
-            file.write_all(&self.backup.store.get_part(&part, bytes).await?)
-                .map_err(BackupError::other)?;
-        }
+        let write = |part: &[u8]| file.write_all(part).map_err(BackupError::other);
+        self.backup.store.read_file(name, length, write).await?;
         file.sync_all().map_err(BackupError::other)
     }
 }

@@ -4,11 +4,13 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_proto::store::{BackupManifest, Sealed};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
+use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
@@ -16,6 +18,7 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use prost::Message;
 use ring::rand::SystemRandom;
 
+use super::bucket_state::BucketState;
 use super::{BackupError, BackupPlace, s3};
 use crate::crypto::{DataKey, DomainSecret, SealContext};
 
@@ -23,6 +26,8 @@ use crate::crypto::{DataKey, DomainSecret, SealContext};
 pub(super) const PART_BYTES: u64 = 4 << 20;
 /// The folder with the second copy of a group's manifest.
 pub(super) const SPARE_DIR: &str = "spare";
+/// The objects that a restore fetches at once. A busy group writes 2,880 a day.
+pub(super) const FETCHED_OBJECTS_MAX: usize = 16;
 const FORMAT: u32 = 1;
 
 /// Reads and writes the objects of one domain.
@@ -36,10 +41,7 @@ pub(crate) struct BackupStore {
     key: DataKey,
     /// Each object begins with this. It tells a wrong key from damage.
     key_check: [u8; 16],
-}
-
-fn refused(error: impl std::fmt::Display) -> BackupError {
-    BackupError::Refused(error.to_string().split_whitespace().collect::<Vec<_>>().join(" "))
+    state: Arc<BucketState>,
 }
 
 fn seal_context(name: &str) -> SealContext {
@@ -53,7 +55,7 @@ pub(super) async fn run_blocking<T: Send + 'static, E: std::fmt::Display + Send 
 }
 
 /// Returns the names and lengths of a file's objects, with their offsets.
-pub(super) fn list_parts(name: &str, length: u64) -> Vec<(String, u64, usize)> {
+fn list_parts(name: &str, length: u64) -> Vec<(String, u64, usize)> {
     let part = |number: u64| {
         (
             format!("{name}/{number:06}"),
@@ -73,9 +75,11 @@ impl BackupStore {
     ) -> Result<Self, BackupError> {
         let (objects, root, folder): (Arc<dyn ObjectStore>, _, _) = match place {
             BackupPlace::Folder(path) => {
-                let folder = std::path::absolute(path).map_err(refused)?;
+                let folder = std::path::absolute(path).map_err(BackupError::refused)?;
                 let folder = folder.canonicalize().unwrap_or(folder).join(domain.as_str());
-                let root = ObjectPath::from_absolute_path(&folder).map_err(refused)?.to_string();
+                let root = ObjectPath::from_absolute_path(&folder)
+                    .map_err(BackupError::refused)?
+                    .to_string();
                 (Arc::new(LocalFileSystem::new().with_fsync(true)), root, Some(folder))
             }
             BackupPlace::Bucket(bucket, prefix) => {
@@ -83,11 +87,12 @@ impl BackupStore {
             }
         };
         let key = secret.backup_key().clone();
-        Ok(Self { objects, root, folder, key_check: key.keyed_hash("check", &[]), key })
+        let key_check = key.keyed_hash("check", &[]);
+        Ok(Self { objects, root, folder, key_check, key, state: Arc::default() })
     }
 
     fn locate(&self, name: &str) -> Result<ObjectPath, BackupError> {
-        ObjectPath::parse(format!("{}/{name}", self.root)).map_err(refused)
+        ObjectPath::parse(format!("{}/{name}", self.root)).map_err(BackupError::refused)
     }
 
     pub(super) async fn put(&self, name: &str, plain: Vec<u8>) -> Result<(), BackupError> {
@@ -95,13 +100,37 @@ impl BackupStore {
         let sealed =
             run_blocking(move || key.seal_body(&SystemRandom::new(), &context, &plain)).await?;
         let object = [&self.key_check[..], &sealed.nonce, &sealed.sealed].concat();
-        self.objects.put(&self.locate(name)?, object.into()).await.map(drop).map_err(refused)
+        let path = self.locate(name)?;
+        let written = match self.is_guarded(name) {
+            true => self.state.replace_manifest(&*self.objects, &path, object.into()).await?,
+            false => self.objects.put(&path, object.into()).await.map_err(BackupError::refused)?,
+        };
+        self.state.note_write(&written);
+        Ok(())
+    }
+
+    /// Returns whether an object is written under a condition. No round reads a spare, so none knows its tag.
+    fn is_guarded(&self, name: &str) -> bool {
+        let folder = name.strip_suffix("/manifest");
+        self.folder.is_none() && folder.is_some_and(|folder| !folder.ends_with(SPARE_DIR))
+    }
+
+    /// Returns whether the bucket has named a version of the last object.
+    pub(super) fn keeps_versions(&self) -> bool {
+        self.state.keeps_versions.load(Ordering::Relaxed)
     }
 
     async fn find(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
-        let object = match self.objects.get(&self.locate(name)?).await {
+        let path = self.locate(name)?;
+        let found = self.objects.get(&path).await;
+        if self.is_guarded(name) {
+            self.state.note_tag(&path, found.as_ref().ok().and_then(|it| it.meta.e_tag.clone()));
+        }
+        let object = match found {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            found => found.map_err(refused)?.bytes().await.map_err(refused)?,
+            found => {
+                found.map_err(BackupError::refused)?.bytes().await.map_err(BackupError::refused)?
+            }
         };
         let damaged = || BackupError::damaged(name, "is cut or changed");
         let (check, rest) = object.split_first_chunk().ok_or_else(damaged)?;
@@ -123,12 +152,27 @@ impl BackupStore {
     }
 
     /// Reads one object of a file. That of a growing file may be longer than its manifest says.
-    pub(super) async fn get_part(&self, name: &str, length: usize) -> Result<Vec<u8>, BackupError> {
+    async fn get_part(&self, name: &str, length: usize) -> Result<Vec<u8>, BackupError> {
         let mut part = self.get(name).await?;
         part.truncate(length);
         Some(part)
             .filter(|part| part.len() == length)
             .ok_or_else(|| BackupError::damaged(name, "is too short"))
+    }
+
+    /// Reads a file, several objects at once, and hands them to `take` in their order.
+    pub(super) async fn read_file(
+        &self,
+        name: &str,
+        length: u64,
+        mut take: impl FnMut(&[u8]) -> Result<(), BackupError> + Send,
+    ) -> Result<(), BackupError> {
+        for parts in list_parts(name, length).chunks(FETCHED_OBJECTS_MAX) {
+            let calls =
+                Vec::from_iter(parts.iter().map(|(part, _, bytes)| self.get_part(part, *bytes)));
+            join_all(calls).await.into_iter().try_for_each(|part| take(&part?))?;
+        }
+        Ok(())
     }
 
     /// Writes the objects that hold a file's bytes from `from` up to `length`, and reads each one back.
@@ -139,6 +183,7 @@ impl BackupStore {
         from: u64,
         length: u64,
     ) -> Result<(), BackupError> {
+        self.state.undeleted.lock().remove(name);
         for (part, offset, bytes) in
             list_parts(name, length).into_iter().skip((from / PART_BYTES) as usize)
         {
@@ -207,14 +252,64 @@ impl BackupStore {
 
     /// Lists the names of the folders and objects right in a folder.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, BackupError> {
-        let found =
-            self.objects.list_with_delimiter(Some(&self.locate(folder)?)).await.map_err(refused)?;
+        let found = self
+            .objects
+            .list_with_delimiter(Some(&self.locate(folder)?))
+            .await
+            .map_err(BackupError::refused)?;
         let paths =
             found.common_prefixes.iter().chain(found.objects.iter().map(|object| &object.location));
         Ok(paths.filter_map(|path| Some(path.filename()?.to_owned())).collect())
     }
 
-    pub(super) async fn delete_folder(&self, name: &str) -> Result<(), BackupError> {
+    /// Returns whether a listed folder has objects. MinIO also lists one that has only deleted versions.
+    pub(super) async fn has_objects(&self, name: &str) -> Result<bool, BackupError> {
+        if self.folder.is_some() {
+            return Ok(true);
+        }
+        let first = self.objects.list(Some(&self.locate(name)?)).try_next().await;
+        Ok(first.map_err(BackupError::refused)?.is_some())
+    }
+
+    /// Deletes a folder, or notes why not. The backup is whole either way. Returns whether the folder is gone.
+    pub(super) async fn discard_folder(&self, name: &str) -> bool {
+        let deleted = self.delete_folder(name).await;
+        match &deleted {
+            Ok(()) => self.state.undeleted.lock().remove(name),
+            Err(error) => self.state.undeleted.lock().insert(name.to_owned(), error.to_string()),
+        };
+        deleted.is_ok()
+    }
+
+    /// Deletes what earlier rounds could not, up to the first failure.
+    pub(super) async fn retry_deletions(&self) {
+        let names = Vec::from_iter(self.state.undeleted.lock().keys().cloned());
+        for name in names {
+            if !self.discard_folder(&name).await {
+                return;
+            }
+        }
+    }
+
+    /// Writes an object to a bucket, and deletes it. Else a key that may not delete would show only after a week.
+    pub(super) async fn try_deletion(&self, node: &str) -> Result<(), BackupError> {
+        if self.folder.is_none() {
+            self.put(&format!("trial/{node}/object"), Vec::new()).await?;
+            self.discard_folder(&format!("trial/{node}")).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the warning for the operator while a deletion fails.
+    pub(super) fn describe_undeleted(&self) -> Option<String> {
+        self.state.undeleted.lock().values().next().map(|error| {
+            format!(
+                "the backup can't delete what expires, so erasures don't end. Let its key delete, or set AWS_DISABLE_BULK_DELETE=true ({error})"
+            )
+        })
+    }
+
+    async fn delete_folder(&self, name: &str) -> Result<(), BackupError> {
         // No list shows what a killed process has half written to a folder.
         if let Some(path) = self.folder.as_ref().map(|folder| folder.join(name)) {
             return run_blocking(move || remove_tree(&path)).await;
@@ -225,6 +320,6 @@ impl BackupStore {
             .try_collect::<Vec<_>>()
             .await
             .map(drop)
-            .map_err(refused)
+            .map_err(BackupError::refused)
     }
 }

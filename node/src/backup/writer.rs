@@ -4,31 +4,27 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_core::ids::{GroupId, UnixMillis};
-use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
+use bailiwick_proto::store::BackupManifest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
-use bailiwick_raft::store::state::AppliedState;
-use bailiwick_raft::types::{LogId, raft_id_to_node};
-use bailiwick_raft::wal::{LogPosition, WriteAheadLog};
+use bailiwick_raft::wal::WriteAheadLog;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
-use prost::Message as _;
 use tokio::sync::Mutex;
 
-use super::store::{PART_BYTES, run_blocking};
+use super::chains::{continues_chain, parse_pair};
+use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
-use crate::cluster::{RaftGroup, TERM_JUMP};
+use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
-use crate::crypto::KeyRing as _;
 use crate::decision_log::folder::LogExpiry;
-use crate::upkeep::{BackupState, find_clock_jump, take_snapshot};
+use crate::upkeep::BackupState;
 
-const ENTRIES_PER_OBJECT_MAX: u64 = 16_384;
 /// While the backup fails, the log keeps this many times `snapshot_every` entries for it. Then a new chain is needed.
 const HELD_SNAPSHOTS_MAX: u64 = 50;
 /// A backup is late after this many rounds without success.
@@ -51,49 +47,16 @@ pub(crate) enum BackupRound {
     Full,
 }
 
-fn list_members(state: &AppliedState) -> impl Iterator<Item = u64> {
-    state.membership.membership().nodes().map(|(id, _)| raft_id_to_node(*id))
-}
-
-/// Returns whether a group is the one that has written a backup. A restore shows by the jump of the term. A group
-/// that has moved meanwhile shows by the former members among the `living` nodes.
-fn continues_chain(
-    manifest: &BackupManifest,
-    cluster_id: u64,
-    state: &AppliedState,
-    living: &[u64],
-) -> bool {
-    let Some(chain) = manifest.chains.last() else { return true };
-    let is_restored =
-        state.last_applied.is_some_and(|id| id.leader_id.term > chain.last_term + TERM_JUMP / 2);
-    manifest.cluster_id == cluster_id
-        && (is_restored
-            || list_members(state)
-                .chain(living.iter().copied())
-                .any(|id| manifest.members.contains(&id)))
-}
-
 /// Writes the backup of one node.
 pub(crate) struct BackupWriter {
-    parts: Arc<NodeComponents>,
-    store: BackupStore,
-    settings: BackupSettings,
-    log: WriteAheadLog,
+    pub(super) parts: Arc<NodeComponents>,
+    pub(super) store: BackupStore,
+    pub(super) settings: BackupSettings,
+    pub(super) log: WriteAheadLog,
     /// One round at a time for each group, and for the files under `None`. Each holds the number of rounds that have
     /// failed in a row.
     rounds: BTreeMap<Option<GroupId>, Mutex<u32>>,
     failures: parking_lot::Mutex<BTreeMap<Option<GroupId>, String>>,
-}
-
-/// Returns the folder of a chain.
-pub(super) fn chain_folder(group: &GroupId, chain: &BackupChain) -> String {
-    format!("{group}/{}-{}", chain.began_ms, chain.snapshot_index)
-}
-
-/// Reads a name of two numbers.
-pub(super) fn parse_pair<A: std::str::FromStr>(name: &str) -> Option<(A, u64)> {
-    let (first, second) = name.split_once('-')?;
-    Some((first.parse().ok()?, second.parse().ok()?))
 }
 
 impl BackupWriter {
@@ -117,20 +80,56 @@ impl BackupWriter {
         }
     }
 
-    fn now(&self) -> UnixMillis {
+    pub(super) fn now(&self) -> UnixMillis {
         (self.parts.context.clock)()
     }
 
     /// Copies one group, or the files, round after round. Runs until it is cancelled.
     pub(crate) async fn maintain(self: Arc<Self>, group: Option<Arc<RaftGroup>>) {
         let mut ticks = steady_ticks(self.settings.interval);
+        let mut copied_position = None;
         loop {
-            ticks.tick().await;
+            match group.as_deref().filter(|group| *group.id() == GroupId::Control) {
+                Some(control) => tokio::select! {
+                    _ = ticks.tick() => {}
+                    () = self.await_statement(control, copied_position) => {}
+                },
+                None => drop(ticks.tick().await),
+            }
+            copied_position = Some(self.parts.control.view().shared_ledger.position());
             let _ = self.run_round(group.as_deref(), BackupRound::Timed).await;
             if let Some(group) = &group {
                 self.purge_log(group).await;
             }
         }
+    }
+
+    /// Returns when the ledger has grown. A restore must not undo a revocation or a suspension.
+    async fn await_statement(&self, control: &RaftGroup, known: Option<u64>) {
+        let has_grown = || {
+            known.is_some_and(|known| self.parts.control.view().shared_ledger.position() > known)
+        };
+        if control.raft().wait(None).metrics(|_| has_grown(), "a statement").await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Copies the ledger now, if that is this node's task. Returns whether it is.
+    pub(crate) async fn copy_ledger(&self) -> Result<bool, BackupError> {
+        let control = self.parts.groups.get(&GroupId::Control);
+        let Some(control) = control.filter(|group| self.is_writer_of(group)) else {
+            return Ok(false);
+        };
+        // A domain that is alone keeps its statements in its first users group.
+        if self.parts.order.leases.is_alone() {
+            return Ok(false);
+        }
+        self.run_round(Some(&control), BackupRound::Timed).await.map(|()| true)
+    }
+
+    /// Returns the warning about a place that refuses to delete.
+    pub(crate) fn describe_undeleted(&self) -> Option<String> {
+        self.store.describe_undeleted()
     }
 
     /// Copies all that this node is responsible for.
@@ -187,19 +186,32 @@ impl BackupWriter {
         };
         failures.retain(|id, _| id.as_ref().is_none_or(|id| self.parts.groups.get(id).is_some()));
         self.parts.machine.report("backup", failures.values().next().cloned());
+        self.parts.machine.report("backup deletion", self.store.describe_undeleted());
+        self.parts
+            .machine
+            .upkeep
+            .keeps_versions
+            .store(self.store.keeps_versions(), Ordering::Relaxed);
         outcome
     }
 
     async fn copy_files(&self, round: BackupRound) -> Result<(), BackupError> {
-        let (data_dir, is_full) = (&self.parts.machine.config.data_dir, round == BackupRound::Full);
-        self.store.copy_decisions(data_dir, self.now(), is_full).await?;
+        let data_dir = &self.parts.machine.config.data_dir;
+        self.store.copy_decisions(data_dir, self.now(), round).await?;
+        match round {
+            BackupRound::Now | BackupRound::Full => {
+                self.store.try_deletion(self.parts.context.identity.name.as_str()).await?;
+            }
+            BackupRound::Timed => self.store.retry_deletions().await,
+            BackupRound::Last => {}
+        }
         // The mirror of an empty domain must not delete the models of the one that it should have been restored from.
         let is_own = self.parts.machine.upkeep.last_backup(&self.parts.groups).is_some();
         let is_writer = is_own && self.parts.learning.leads_domain();
-        self.store.copy_models(is_writer.then_some(data_dir), self.now(), is_full).await
+        self.store.copy_models(is_writer.then_some(data_dir), self.now(), round).await
     }
 
-    fn is_writer_of(&self, group: &RaftGroup) -> bool {
+    pub(super) fn is_writer_of(&self, group: &RaftGroup) -> bool {
         if group.id().pinned_to().is_some() {
             group.is_leader()
         } else {
@@ -276,177 +288,20 @@ impl BackupWriter {
             .await?;
             self.expire_chains(group, &mut manifest).await?;
         }
-        let snapshots =
-            self.store.list(&folder).await?.into_iter().filter_map(|name| parse_pair(&name));
+        let mut snapshots = Vec::new();
+        for name in self.store.list(&folder).await? {
+            let Some((began_ms, index)) = parse_pair(&name) else { continue };
+            let is_named = manifest.chains.iter().any(|chain| chain.began_ms == began_ms);
+            if is_named || self.store.has_objects(&format!("{folder}/{name}")).await? {
+                snapshots.push((UnixMillis(began_ms), index));
+            }
+        }
         let state = BackupState {
             written_at: manifest.chains.last().map(|_| UnixMillis(manifest.at_ms)),
             last_index: manifest.chains.last().map_or(0, |chain| chain.last_index),
-            snapshots: snapshots.map(|(began_ms, index)| (UnixMillis(began_ms), index)).collect(),
+            snapshots,
         };
         self.parts.machine.upkeep.backups.lock().insert(group.id().clone(), state);
-        Ok(())
-    }
-
-    /// Brings the newest chain up to date, and begins another one if that is due.
-    async fn extend(
-        &self,
-        group: &RaftGroup,
-        manifest: &mut BackupManifest,
-        wants_snapshot: bool,
-    ) -> Result<(), BackupError> {
-        let (now, Some(applied)) = (self.now(), group.reader().applied_state().last_applied) else {
-            return Ok(());
-        };
-        let mut follows = false;
-        if let Some(chain) = manifest.chains.last_mut() {
-            follows = self
-                .has_entry(group, LogPosition { term: chain.last_term, index: chain.last_index });
-            if follows {
-                self.copy_entries(group, chain, applied).await?;
-                self.write_manifest(group, manifest, now).await?;
-            } else if applied.index < chain.last_index
-                && applied.leader_id.term < chain.last_term + TERM_JUMP
-            {
-                return Err(BackupError::other(format!(
-                    "it is ahead of {}: restore it, or name another place",
-                    group.id()
-                )));
-            }
-        }
-        if wants_snapshot || group.state_machine().current_snapshot().is_none() {
-            take_snapshot(group).await.map_err(|failure| BackupError::Other(failure.message))?;
-        }
-        let Some(snapshot) = group.state_machine().current_snapshot() else { return Ok(()) };
-        let Some(covered) = snapshot.meta.last_log_id else { return Ok(()) };
-        let is_due = |chain: &BackupChain| {
-            let is_outdated =
-                self.parts.machine.upkeep.was_rewritten_since(UnixMillis(chain.began_ms));
-            wants_snapshot || covered.index > chain.snapshot_index && is_outdated
-        };
-        if follows && !manifest.chains.last().is_some_and(is_due) {
-            return Ok(());
-        }
-        let (now, Some(applied)) = (self.now(), group.reader().applied_state().last_applied) else {
-            return Ok(());
-        };
-        if let Some(before) =
-            manifest.chains.last_mut().filter(|chain| follows && chain.last_index < covered.index)
-        {
-            follows = self.copy_entries(group, before, covered).await.is_ok();
-        }
-        let (file, mut chain) =
-            (&snapshot.snapshot, BackupChain { began_ms: now.0, follows, ..Default::default() });
-        (chain.snapshot_index, chain.snapshot_bytes, chain.snapshot_sha256) =
-            (covered.index, file.length, file.sha256.into());
-        (chain.last_index, chain.last_term) = (covered.index, covered.leader_id.term);
-        self.store
-            .put_file(
-                &format!("{}/snapshot", chain_folder(group.id(), &chain)),
-                file.file(),
-                0,
-                file.length,
-            )
-            .await?;
-        self.copy_entries(group, &mut chain, applied).await?;
-        manifest.chains.push(chain);
-        self.write_manifest(group, manifest, now).await
-    }
-
-    fn has_entry(&self, group: &RaftGroup, at: LogPosition) -> bool {
-        let name = group.id().to_string();
-        let entries = self.log.read(&name, at.index..at.index + 1, 0).unwrap_or_default();
-        entries.iter().any(|entry| entry.at == at)
-            || self.log.last_purged(&name).is_ok_and(|last| last == Some(at))
-    }
-
-    async fn copy_entries(
-        &self,
-        group: &RaftGroup,
-        chain: &mut BackupChain,
-        upto: LogId,
-    ) -> Result<(), BackupError> {
-        while chain.last_index < upto.index {
-            let (log, name, first) =
-                (self.log.clone(), group.id().to_string(), chain.last_index + 1);
-            let range = first..(first + ENTRIES_PER_OBJECT_MAX).min(upto.index + 1);
-            let entries = run_blocking(move || log.read(&name, range, PART_BYTES as usize)).await?;
-            let last = entries
-                .first()
-                .filter(|entry| entry.at.index == first)
-                .and(entries.last())
-                .map(|entry| entry.at);
-            let last = last.ok_or_else(|| {
-                BackupError::other(
-                    "the log was purged meanwhile; the next round begins a new chain",
-                )
-            })?;
-            let object = BackupEntries {
-                entries: entries.into_iter().map(|entry| entry.body.into()).collect(),
-            };
-            self.store
-                .put(
-                    &format!("{}/log/{first}-{}", chain_folder(group.id(), chain), last.index),
-                    object.encode_to_vec(),
-                )
-                .await?;
-            (chain.last_index, chain.last_term) = (last.index, last.term);
-        }
-        Ok(())
-    }
-
-    async fn write_manifest(
-        &self,
-        group: &RaftGroup,
-        manifest: &mut BackupManifest,
-        at: UnixMillis,
-    ) -> Result<(), BackupError> {
-        // The next leader may have written a newer one.
-        if !self.is_writer_of(group) {
-            return Err(BackupError::other(format!(
-                "another node has taken {} over: try again",
-                group.id()
-            )));
-        }
-        (manifest.at_ms, manifest.epoch) =
-            (at.0, self.parts.machine.key_ring.current_epoch().max(manifest.epoch));
-        manifest.members = list_members(&group.reader().applied_state()).collect();
-        self.store.put_both_manifests(&group.id().to_string(), manifest).await
-    }
-
-    /// Deletes the chains that no restore within the kept days needs. The newest one always stays.
-    async fn expire_chains(
-        &self,
-        group: &RaftGroup,
-        manifest: &mut BackupManifest,
-    ) -> Result<(), BackupError> {
-        let now = self.now();
-        if self
-            .parts
-            .groups
-            .users_groups()
-            .any(|group| find_clock_jump(&group.reader().clone().into(), now).is_some())
-        {
-            return Ok(());
-        }
-        let since_ms = now.0 - i64::from(self.settings.kept_days) * DAY_MS;
-        let Some(first_kept) = manifest.chains.iter().rposition(|chain| chain.began_ms <= since_ms)
-        else {
-            return Ok(());
-        };
-        let expired =
-            Vec::from_iter(manifest.chains.drain(..first_kept).map(|chain| chain.began_ms));
-        if !expired.is_empty() {
-            self.write_manifest(group, manifest, UnixMillis(manifest.at_ms)).await?;
-        }
-        let kept_ms = manifest.chains.iter().map(|chain| chain.began_ms).min();
-        for name in self.store.list(&group.id().to_string()).await? {
-            // Uploads that were cut off go with the chains of their time.
-            if parse_pair(&name).is_some_and(|(began_ms, _)| {
-                Some(began_ms) < kept_ms || expired.contains(&began_ms)
-            }) {
-                self.store.delete_folder(&format!("{}/{name}", group.id())).await?;
-            }
-        }
         Ok(())
     }
 

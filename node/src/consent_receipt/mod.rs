@@ -13,7 +13,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
-    ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
+    AgeBand, ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
 };
 use bailiwick_proto::store::{ReceiptBody, SignedReceipt};
 use base64::Engine as _;
@@ -122,12 +122,12 @@ impl ReceiptSigner {
         Some(format!("{input}.{}", URL_SAFE_NO_PAD.encode(self.key_pair.sign(input.as_bytes()))))
     }
 
-    /// Signs a user's choices for one audience. `blocked` must come newest first. If not all fit, the oldest are left
+    /// Signs a user's choices, and a child's age, for one audience. `blocked` must come newest first. If not all fit, the oldest are left
     /// out: from about 50 long ids or 800 short ones on.
     #[must_use]
     pub fn sign_receipt(
         &self,
-        state: &ConsentState,
+        (state, child_age): (&ConsentState, Option<AgeBand>),
         blocked: &[BlockedItem],
         user_digest: &UserDigest,
         audience: &str,
@@ -144,6 +144,7 @@ impl ReceiptSigner {
             blocked: Vec::new(),
             revision: state.revision,
             issued_ms: now.0,
+            child_age_band: child_age.map(|age| age.to_string()),
         };
         body.blocked =
             take_fitting_items(blocked, BODY_BYTES_MAX.saturating_sub(body.encoded_len()));
@@ -206,6 +207,8 @@ pub struct ReceiptClaims {
     pub sensitive: SensitiveConsent,
     /// The personalization switch. An untimely receipt keeps only `off`; all else becomes `unset`.
     pub toggle: PersonalizationToggle,
+    /// The age that home has stored, if it is a child's.
+    pub child_age: Option<AgeBand>,
     /// The items that the user has blocked, newest first.
     pub blocked_items: Vec<ItemId>,
     /// The log index of the last change of consent.
@@ -315,6 +318,7 @@ pub(crate) fn parse_claims(body: &ReceiptBody) -> Result<ReceiptClaims, ReceiptE
         consent: body.consent.parse()?,
         sensitive: body.sensitive.parse()?,
         toggle: body.toggle.parse()?,
+        child_age: body.child_age_band.as_deref().map(str::parse).transpose()?,
         blocked_items: body.blocked.iter().map(ItemId::new).collect::<Result<_, _>>()?,
         revision: body.revision,
         issued_at: UnixMillis(body.issued_ms),

@@ -46,7 +46,8 @@ fn check(choices: [&str; 3], minutes: i64, expected: [&str; 3]) {
     let [consent, sensitive, toggle] = choices;
     let blocked = [BlockedItem { item: "13".parse().unwrap(), at: ISSUED }];
     let state = state(consent, sensitive, toggle);
-    let text = signer("eu", 1).sign_receipt(&state, &blocked, &person("alice"), "app", ISSUED);
+    let text =
+        signer("eu", 1).sign_receipt((&state, None), &blocked, &person("alice"), "app", ISSUED);
     let claims = verify(&text, ISSUED.plus_ms(minutes * MINUTE)).unwrap();
     let found = [claims.consent.as_str(), claims.sensitive.as_str(), claims.toggle.as_str()];
     assert_eq!(found, expected, "{choices:?} after {minutes} min");
@@ -71,7 +72,7 @@ fn grants_expire_and_refusals_do_not() {
 #[test]
 fn clocks_may_differ_a_little() {
     let state = state("granted", "unset", "unset");
-    let text = signer("eu", 1).sign_receipt(&state, &[], &person("alice"), "app", ISSUED);
+    let text = signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), "app", ISSUED);
     let at = |ms| verify(&text, ISSUED.plus_ms(ms)).unwrap().freshness;
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX), ReceiptFreshness::Fresh);
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX - 1), ReceiptFreshness::Untimely);
@@ -85,7 +86,7 @@ fn clocks_may_differ_a_little() {
 fn only_home_speaks_for_a_person_and_only_to_their_app() {
     let state = state("granted", "unset", "unset");
     let issue = |signer: ReceiptSigner, subject, audience| {
-        signer.sign_receipt(&state, &[], &person(subject), audience, ISSUED)
+        signer.sign_receipt((&state, None), &[], &person(subject), audience, ISSUED)
     };
     let refused = |text: String| verify(&text, ISSUED).unwrap_err();
     assert_eq!(refused(issue(signer("eu", 1), "bob", "app")), ReceiptError::WrongUser);
@@ -104,7 +105,8 @@ fn only_home_speaks_for_a_person_and_only_to_their_app() {
 fn a_receipt_for_a_long_audience_is_accepted() {
     let check = |signed: &str, sent: &str, accepted: bool| {
         let state = state("granted", "unset", "unset");
-        let text = signer("eu", 1).sign_receipt(&state, &[], &person("alice"), signed, ISSUED);
+        let text =
+            signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), signed, ISSUED);
         let (person, home) = (person("alice"), domain("eu"));
         let expected = ExpectedSubject { user_digest: &person, home: &home, audience: sent };
         assert_eq!(keys().verify(&text, &expected, ISSUED).is_ok(), accepted, "{sent}");
@@ -118,7 +120,7 @@ fn a_receipt_for_a_long_audience_is_accepted() {
 #[test]
 fn a_receipt_can_not_be_changed() {
     let state = state("refused", "no", "off");
-    let text = signer("eu", 1).sign_receipt(&state, &[], &person("alice"), "app", ISSUED);
+    let text = signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), "app", ISSUED);
     let bytes = URL_SAFE_NO_PAD.decode(&text).unwrap();
     for at in 0..bytes.len() {
         let mut forged = bytes.clone();
@@ -141,8 +143,13 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
             .collect();
         let audience = "a".repeat(300);
         let state = state("granted", "unset", "unset");
-        let text =
-            signer("eu", 1).sign_receipt(&state, &blocked, &person("alice"), &audience, ISSUED);
+        let text = signer("eu", 1).sign_receipt(
+            (&state, None),
+            &blocked,
+            &person("alice"),
+            &audience,
+            ISSUED,
+        );
         assert!(text.len() <= RECEIPT_BYTES_MAX, "{}", text.len());
         let audience = "a".repeat(256);
         let (person, home) = (person("alice"), domain("eu"));

@@ -84,6 +84,7 @@ pub struct DomainSecret {
     revision_key: SecretKey,
     erasure_key: SecretKey,
     backup_key: DataKey,
+    name_key: DataKey,
 }
 
 impl DomainSecret {
@@ -96,6 +97,7 @@ impl DomainSecret {
             revision_key: secret.derive_key("revisions"),
             erasure_key: secret.derive_key("erasure receipts"),
             backup_key: DataKey::from_secret(secret.derive_key("backups")),
+            name_key: DataKey::from_secret(secret.derive_key("names")),
         }
     }
 
@@ -129,6 +131,11 @@ impl DomainSecret {
     /// Returns the key that seals the domain's backups.
     pub(crate) fn backup_key(&self) -> &DataKey {
         &self.backup_key
+    }
+
+    /// Returns the key that seals the ids of merged users.
+    pub(crate) fn name_key(&self) -> &DataKey {
+        &self.name_key
     }
 
     /// Returns the key that authenticates revisions of this domain's groups.

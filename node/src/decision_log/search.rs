@@ -1,5 +1,6 @@
 //! Finds the decisions about one user.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use bailiwick_proto::store::FoundDecisions;
@@ -20,12 +21,13 @@ pub(crate) fn find_decisions(
     (subjects, before_ms): (&[Vec<u8>], i64),
     has_time: impl Fn() -> bool,
 ) -> Result<FoundDecisions, ChainError> {
-    let mut found = FoundDecisions::default();
+    let (mut found, subjects) =
+        (FoundDecisions::default(), BTreeSet::from_iter(subjects.iter().map(Vec::as_slice)));
     for log in list_logs(dir).map_err(ChainError::io(dir))?.values() {
         found.members.extend(read_member_ids(log));
         let files = list_record_files(log).map_err(ChainError::io(log))?;
         for series in files.chunk_by(|(one, _), (next, _)| one.log_days == next.log_days) {
-            search_series(series, (subjects, before_ms), &has_time, &mut found)?;
+            search_series(series, (&subjects, before_ms), &has_time, &mut found)?;
         }
     }
     Ok(found)
@@ -33,7 +35,7 @@ pub(crate) fn find_decisions(
 
 fn search_series(
     files: &[(LogFileName, PathBuf)],
-    (subjects, before_ms): (&[Vec<u8>], i64),
+    (subjects, before_ms): (&BTreeSet<&[u8]>, i64),
     has_time: impl Fn() -> bool,
     found: &mut FoundDecisions,
 ) -> Result<(), ChainError> {
@@ -51,8 +53,7 @@ fn search_series(
         }
         visit_records(path, |record| {
             reached_ms = record.at_ms.saturating_add(1).min(reached_ms);
-            if record.at_ms < before_ms && subjects.iter().any(|subject| subject == record.subject)
-            {
+            if record.at_ms < before_ms && subjects.contains(record.subject) {
                 found.records.push(record.to_record());
                 if found.records.len() >= 2 * FOUND_RECORDS_MAX {
                     keep_newest(found);

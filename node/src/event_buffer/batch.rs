@@ -24,6 +24,8 @@ pub struct BufferedBatch {
     /// The time at which they were sent, by the edge's clock. If that is unknown, the time at which they were
     /// received.
     pub asked_at: UnixMillis,
+    /// The time by which their token was issued, if it says so.
+    pub issued_by: Option<UnixMillis>,
     /// The facts that the decision was based on.
     pub request_facts: StoredRequestFacts,
     /// The events.
@@ -43,6 +45,7 @@ pub(super) fn encode_batch(
         events: batch.events.iter().map(UserEvent::to_row).collect(),
         facts: Some(batch.request_facts.to_proto()),
         asked_ms: batch.asked_at.0,
+        issued_ms: batch.issued_by.map(|at| at.0),
     };
     let context = cipher.buffer_context(&batch.user_key);
     let file = BufferedEvents {
@@ -91,6 +94,7 @@ pub(super) fn unseal_batch(
         user_key,
         received_at: UnixMillis(file.received_ms),
         asked_at: UnixMillis(if body.asked_ms == 0 { file.received_ms } else { body.asked_ms }),
+        issued_by: body.issued_ms.map(UnixMillis),
         request_facts: StoredRequestFacts::from_proto::<BufferError>(
             &body.facts.unwrap_or_default(),
         )?,

@@ -28,11 +28,17 @@ impl OperatorService {
 
     pub(super) async fn handle_backup(&self, order: i32) -> Result<Vec<String>, Failure> {
         let backup = self.upkeep.backup.as_ref().ok_or_else(BackupError::not_configured)?;
+        let list_warnings = |()| {
+            Vec::from_iter(backup.describe_undeleted().map(|words| format!("warning: {words}")))
+        };
         Ok(match BackupOrder::try_from(order).map_err(to_failure)? {
             BackupOrder::List => backup.reader().describe().await?,
             BackupOrder::Verify => vec![backup.reader().verify().await?],
-            BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(|()| Vec::new())?,
-            BackupOrder::Full => backup.copy_all(BackupRound::Full).await.map(|()| Vec::new())?,
+            BackupOrder::Now => backup.copy_all(BackupRound::Now).await.map(list_warnings)?,
+            BackupOrder::Ledger => Vec::from_iter(
+                backup.copy_ledger().await?.then(|| "The backup has the ledger.".to_owned()),
+            ),
+            BackupOrder::Full => backup.copy_all(BackupRound::Full).await.map(list_warnings)?,
         })
     }
 }

@@ -12,13 +12,17 @@ use tonic::Request;
 
 use super::ServiceContext;
 use crate::crypto::{DEFAULT_TENANT, UserDigest};
-use crate::users::StoredRequestFacts;
+use crate::users::{StoredRequestFacts, UserClaim};
 
 /// A caller whose token, if there is one, was verified here.
 #[derive(Clone)]
 pub(super) struct VerifiedCaller {
     /// `None` for an anonymous caller.
     pub(super) verified: Option<VerifiedToken>,
+    /// The home and the age that a server key states for a guest.
+    pub(super) guest: Option<VerifiedToken>,
+    /// False for an entry of a batch. It comes from a mailing list, so nothing of it is stored.
+    pub(super) is_present: bool,
     /// The token itself, to be shown to the user's home.
     pub(super) token: Option<String>,
     /// The server key that came instead of a token. It never leaves this node.
@@ -41,19 +45,39 @@ pub(super) struct VerifiedCaller {
 }
 
 impl VerifiedCaller {
-    /// The home jurisdiction. The home of an anonymous caller is the location.
+    fn claims(&self) -> Option<&VerifiedToken> {
+        self.verified.as_ref().or(self.guest.as_ref())
+    }
+
+    /// The home jurisdiction. Unless a key states one, the home of an anonymous caller is the location.
     pub(super) fn home(&self) -> &Jurisdiction {
-        self.verified.as_ref().map_or(&self.location, |verified| &verified.home)
+        self.claims().map_or(&self.location, |verified| &verified.home)
     }
 
     /// The age band of the user that the request is about.
     pub(super) fn age_band(&self) -> AgeBand {
-        self.verified.as_ref().map_or(AgeBand::Unknown, |verified| verified.age_band)
+        self.claims().map_or(AgeBand::Unknown, |verified| verified.age_band)
     }
 
     /// The certainty of that age.
     pub(super) fn age_assurance(&self) -> AgeAssurance {
-        self.verified.as_ref().map_or(AgeAssurance::None, |verified| verified.age_assurance)
+        self.claims().map_or(AgeAssurance::None, |verified| verified.age_assurance)
+    }
+
+    /// Returns whether the caller may raise a stored age or change a stored home.
+    pub(super) fn can_correct_facts(&self) -> bool {
+        let key = self.verified.as_ref().and_then(|token| token.server_key.as_ref());
+        self.is_present && key.is_none_or(|key| key.can_correct_facts)
+    }
+
+    /// Returns the claim that the caller's facts make about the user.
+    pub(super) fn to_claim<'a>(&self, stated: &'a StoredRequestFacts) -> UserClaim<'a> {
+        if self.can_correct_facts() { UserClaim::Token(stated) } else { UserClaim::Hint(stated) }
+    }
+
+    /// The latest time at which the token can have been issued, if it says so.
+    pub(super) fn issued_by(&self) -> Option<UnixMillis> {
+        self.verified.as_ref()?.issued_by
     }
 
     /// The issuer and subject of the token; `None` for an anonymous caller.
@@ -86,7 +110,7 @@ impl VerifiedCaller {
             stated_at: self.stated_at,
         };
         // Another device may still have a token from before a correction.
-        if let Some(issued_by) = self.verified.as_ref().and_then(|token| token.issued_by)
+        if let Some(issued_by) = self.issued_by()
             && !facts.is_minor()
         {
             facts.stated_at = facts.stated_at.min(issued_by);
@@ -156,7 +180,7 @@ impl ServiceContext {
                     || method == "Tokens/Create"
                     || matches!(rule, AccessRule::Open(_)) =>
             {
-                caller.verified = None;
+                caller.guest = caller.verified.take();
             }
             // An erasure or a move shows other domains a token.
             Some(KeyMode::ForUser) if is_personal => {
@@ -204,6 +228,8 @@ impl ServiceContext {
         Ok(VerifiedCaller {
             service: verified.as_ref().map(|verified| verified.app.service),
             wants_receipt: true,
+            guest: None,
+            is_present: true,
             verified,
             token,
             server_key,
@@ -225,6 +251,8 @@ impl ServiceContext {
             service: Some(verified.app.service),
             server_key: None,
             wants_receipt: true,
+            guest: None,
+            is_present: true,
             location: verified.home.clone(),
             verified: Some(verified),
             token: Some(token.to_owned()),

@@ -7,8 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{Expire, ExpireUser};
+use bailiwick_proto::store::UserRole;
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
@@ -21,9 +20,7 @@ use super::{
     UserAccess,
 };
 use crate::control::ControlState;
-use crate::users::{
-    AnswerMeaning, CommandTime, ConsentPatch, ConsentState, DeclaredInterests, UserAnswer,
-};
+use crate::users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
 
 /// Serves the user's own controls.
 pub struct UserService {
@@ -137,21 +134,16 @@ impl UserService {
     ) -> Result<v1::Consent, Failure> {
         let change = validate::validate_consent(request)?;
         require_guardian(caller, change.consent)?;
-        let meanings = [
-            change.consent.map(UserAnswer::meaning),
-            change.sensitive.map(UserAnswer::meaning),
-            change.toggle.map(UserAnswer::meaning),
-        ];
-        let user = match meanings.contains(&Some(AnswerMeaning::Permits)) {
-            true => self.users.require_local_user(caller).await?,
-            false => self.users.require_stored_user(caller).await?,
-        };
         let patch = ConsentPatch {
             consent: change.consent,
             sensitive: change.sensitive,
             toggle: change.toggle,
             asked_at: caller.asked_at,
             merged: None,
+        };
+        let user = match patch.has_permission() {
+            true => self.users.require_local_user(caller).await?,
+            false => self.users.require_stored_user(caller).await?,
         };
         let reader = user.shard.group.reader();
         let (builder, before) = (&user.shard.builder, self.users.read_known(&user).ok());
@@ -165,7 +157,12 @@ impl UserService {
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
             .await?;
         self.users.note_token_of_change(caller, &user).await;
-        Ok(self.consent_to_proto(caller, &user, &consent, Some(committed.log_index)))
+        self.users.share_word(&user).await?;
+        // The refusal of a guest's account has overruled this choice.
+        let guest = self.users.read_known(&user).ok().filter(|it| it.role == UserRole::Guest);
+        let consent = guest.map_or(consent, |known| known.choices);
+        let index = committed.log_index.max(consent.revision);
+        Ok(self.consent_to_proto(caller, &user, &consent, Some(index)))
     }
 
     pub(super) fn consent_to_proto(
@@ -177,17 +174,10 @@ impl UserService {
     ) -> v1::Consent {
         let group = &user.shard.group;
         let index = index.unwrap_or_else(|| group.reader().applied_index());
-        let sensitive = match consent.sensitive {
-            // `na` says that nothing sensitive is known. It is no choice of the user.
-            SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
-            other => other,
-        };
         v1::Consent {
-            consent: consent.consent.to_string(),
-            sensitive: sensitive.to_string(),
-            toggle: consent.toggle.to_string(),
             revision: self.revisions.mint(group.id(), index),
-            receipt: self.users.issue_local_receipt(caller, user, consent),
+            receipt: self.users.issue_local_receipt(caller, user),
+            ..choices_to_proto(consent)
         }
     }
 
@@ -226,19 +216,16 @@ impl UserService {
         Ok(interests_to_proto(interests, revision))
     }
 
-    /// Deletes what the user did and liked, in bounded steps as an expiry does.
     async fn reset_user(&self, caller: &VerifiedCaller) -> Result<v1::ResetResponse, Failure> {
-        let (user, mut events) = (self.users.require_stored_user(caller).await?, 0);
-        let users = vec![ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() }];
-        let reset = Change::Expire(Expire { users, is_reset: true, ..Expire::default() });
-        loop {
-            let (index, outcome) = self.users.commit_plain(&user.shard, reset.clone()).await?;
-            events += outcome.accepted;
-            if !outcome.is_unfinished {
-                let revision = self.revisions.mint(user.shard.group.id(), index);
-                return Ok(v1::ResetResponse { events, revision });
-            }
+        let user = self.users.require_stored_user(caller).await?;
+        for guest in self.users.list_guests(&user).await? {
+            self.users.delete_history(&guest).await?;
         }
+        let (index, events) = self.users.delete_history(&user).await?;
+        Ok(v1::ResetResponse {
+            events,
+            revision: self.revisions.mint(user.shard.group.id(), index),
+        })
     }
 
     /// Signs a consent receipt for a node of another domain, which shows the user's own token.
@@ -246,9 +233,7 @@ impl UserService {
         let caller = self.context.caller_from_token(token)?;
         let user = self.users.require_local_user(&caller).await?;
         self.users.ensure_fresh(&user).await?;
-        let record = user.shard.read_user(&user.key)?;
-        let consent = self.context.open_local(&record)?.consent.clone();
-        let receipt = self.users.issue_local_receipt(&caller, &user, &consent);
+        let receipt = self.users.issue_local_receipt(&caller, &user);
         receipt.ok_or_else(|| Failure::new(ErrorKind::Broken, "no receipt could be signed"))
     }
 
@@ -287,6 +272,20 @@ fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result
     }
     let words = "parental consent needs a guardian's token (scope guardian, claim child)";
     Err(Failure { field: Some("consent".into()), ..Failure::new(ErrorKind::Refused, words) })
+}
+
+pub(super) fn choices_to_proto(choices: &ConsentState) -> v1::Consent {
+    let sensitive = match choices.sensitive {
+        // `na` says that nothing sensitive is known. It is no choice of the user.
+        SensitiveConsent::NotApplicable => SensitiveConsent::Unset,
+        other => other,
+    };
+    v1::Consent {
+        consent: choices.consent.to_string(),
+        sensitive: sensitive.to_string(),
+        toggle: choices.toggle.to_string(),
+        ..v1::Consent::default()
+    }
 }
 
 pub(super) fn interests_to_proto(

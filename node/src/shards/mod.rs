@@ -16,6 +16,7 @@ use std::time::Duration;
 use bailiwick_core::ids::{GroupId, Issuer, Subject, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::ChangeOrigin;
 use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
@@ -128,6 +129,11 @@ impl UserShards {
 }
 
 impl UserShard {
+    /// Returns the same shard, for changes that have come by this way.
+    pub(crate) fn with_origin(&self, origin: ChangeOrigin) -> Self {
+        Self { builder: self.builder.with_origin(origin).into(), ..self.clone() }
+    }
+
     /// Reads an erasure by the hash of its receipt's id.
     pub(crate) async fn read_erasure(
         &self,

@@ -83,7 +83,7 @@ impl NodeComponents {
         });
         let (cluster, law) = (
             Arc::new(self.build_cluster_service()),
-            Arc::new(self.build_law_service(config, offload)),
+            Arc::new(self.build_law_service(config, &upkeep, offload)),
         );
         let user_service = Arc::new(UserService {
             context: context(),
@@ -218,7 +218,12 @@ impl NodeComponents {
         }
     }
 
-    fn build_law_service(&self, config: &NodeConfig, offload: BlockingExecutor) -> LawService {
+    fn build_law_service(
+        &self,
+        config: &NodeConfig,
+        upkeep: &Arc<Upkeep>,
+        offload: BlockingExecutor,
+    ) -> LawService {
         let rollout = LawRollout {
             context: Arc::clone(&self.context),
             mesh: Arc::clone(&self.mesh),
@@ -229,7 +234,12 @@ impl NodeComponents {
             first_seen: Default::default(),
             staff_turn: Default::default(),
         };
-        LawService::new(Arc::new(rollout), config.data_dir.join(DECISIONS_DIR), offload)
+        LawService::new(
+            Arc::new(rollout),
+            Arc::clone(upkeep),
+            config.data_dir.join(DECISIONS_DIR),
+            offload,
+        )
     }
 
     fn build_training_service(&self) -> TrainingService {

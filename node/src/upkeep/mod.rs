@@ -6,6 +6,7 @@
 //! ```
 
 mod expiry;
+mod retention;
 mod rewrite;
 mod status;
 
@@ -14,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
@@ -51,8 +52,8 @@ pub struct Upkeep {
 }
 
 /// Returns the days for which a domain keeps tombstones. They outlast the decisions that they unlink.
-pub(crate) fn count_trace_days(policy: &PolicyResolver, domain: &DomainId, now: UnixMillis) -> u32 {
-    let longest = |kind| policy.find_longest_limit(domain, kind, now);
+pub(crate) fn count_trace_days(policy: &PolicyResolver, now: UnixMillis) -> u32 {
+    let longest = |kind| policy.find_longest_days(kind, now);
     longest(LimitKind::ProfileDays).max(longest(LimitKind::LogDays) + 2)
 }
 
@@ -134,7 +135,13 @@ impl Upkeep {
             self.parts.users.shards().list().into_iter().filter(|shard| shard.group.is_leader())
         {
             let reader = shard.group.reader().clone();
-            let erasures = self.run_blocking(move |_| Ok(list_erasures(&reader)?)).await;
+            let done_index = self.status().done_indexes.lock().get(shard.group.id()).copied();
+            let now = self.now();
+            let erasures = self
+                .run_blocking(move |_| {
+                    Ok(list_erasures(&reader, |it| it.may_be_late(done_index, now))?)
+                })
+                .await;
             late += self.erasures.count_late(&shard, erasures.unwrap_or_default()).await;
         }
         self.status().late_erasures.store(late as u64, Ordering::Relaxed);

@@ -26,6 +26,8 @@ use crate::users::read::{RowReader, read_last_scan};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A follower purges its log within this time.
+const PURGE_TIME_MAX: Duration = Duration::from_secs(2);
 /// The longest wait for a step that copies no snapshot.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// An operator has this long to look at damaged and lost state.
@@ -171,7 +173,21 @@ impl Upkeep {
                         .last_purged(&name)
                         .is_ok_and(|last| last.map(|at| at.index) >= Some(index))
             };
-            wait_until(&format!("a follower of {name}"), is_purged).await?;
+            // A leader puts its purge off while a follower reads the entries. If it loses the lead meanwhile, Raft
+            // takes the purge up again only with the next snapshot.
+            let began = Instant::now();
+            let needs_snapshot = || {
+                let applied = group.reader().applied_state().last_applied.map(|id| id.index);
+                began.elapsed() > PURGE_TIME_MAX
+                    && !group.is_leader()
+                    && snapshot_index(&group) < applied
+            };
+            let awaited = format!("a follower of {name}");
+            wait_until(&awaited, || is_purged() || needs_snapshot()).await?;
+            if !is_purged() {
+                take_snapshot(&group).await?;
+                wait_until(&awaited, is_purged).await?;
+            }
         }
         let machine = &self.parts.machine;
         // On a full disk the log would end the node.
@@ -224,8 +240,7 @@ impl Upkeep {
         for shard in self.parts.users.shards().list() {
             shard.group.read(is_scanned).await.ok().filter(|is_so| *is_so)?;
         }
-        let log_days_max =
-            context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now);
+        let log_days_max = context.policy.find_longest_days(LimitKind::LogDays, now);
         context.require_policy_lease().is_ok().then_some(LogExpiry { now, log_days_max })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
@@ -39,6 +39,8 @@ pub struct UpkeepStatus {
     clean_file: PathBuf,
     clean: Mutex<CleanMark>,
     pub(crate) backups: Mutex<BTreeMap<GroupId, BackupState>>,
+    /// True if the bucket has named a version of the last object.
+    pub(crate) keeps_versions: AtomicBool,
     /// By the last scan of each group that this node leads.
     pub(crate) unreadable_users: Mutex<BTreeMap<GroupId, u64>>,
     pub(crate) late_erasures: AtomicU64,
@@ -54,6 +56,7 @@ impl UpkeepStatus {
             clean_file: config.data_dir.join("clean"),
             clean: Mutex::default(),
             backups: Mutex::default(),
+            keeps_versions: false.into(),
             unreadable_users: Mutex::default(),
             late_erasures: 0.into(),
             done_indexes: Mutex::default(),
@@ -135,6 +138,13 @@ impl UpkeepStatus {
         let first_later =
             snapshots.into_iter().flatten().filter(is_later).map(|(began, _)| *began).min();
         Some(first_later.unwrap_or(self.next_rewrite_end(now)).plus_ms(i64::from(days) * DAY_MS))
+    }
+
+    /// Returns a hint if the bucket seems to keep versions. Google names one for each object, whatever it keeps.
+    pub(crate) fn describe_versions(&self) -> Option<String> {
+        self.keeps_versions.load(Ordering::Relaxed).then(|| {
+            "the backup's bucket may keep versions of deleted objects, and so erased users; turn versioning and soft delete off, or let a rule delete them".to_owned()
+        })
     }
 
     /// Returns the time up to which the backup has all groups that this node serves.

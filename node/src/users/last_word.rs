@@ -1,15 +1,17 @@
-//! The rule that merges what is known about a user. Consent, refusal, age and erasure reach a domain by five ways: an
-//! app, a token, the buffer, an import and a move. Each calls [`KnownUser::merge`].
+//! The rule that merges what is known about a user. Consent, refusal, age and erasure reach a user by six ways: an
+//! app, a token, the buffer, an import, a move, and another id of the same person. Each calls [`KnownUser::merge`].
 //!
 //! The user's last word holds. Where the order of two words is unknown, the stricter one does.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{
-    AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle as Toggle,
-    SensitiveConsent as Sensitive,
+    AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle as Toggle,
 };
+use bailiwick_proto::store::UserRole;
 
-use super::{CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts};
+use super::{
+    AnswerMeaning, CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts, UserAnswer,
+};
 
 /// The time of a consent in an import's row. It is older than any choice or erasure of its user.
 pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
@@ -25,8 +27,8 @@ pub struct KnownUser {
     pub facts: Option<StoredRequestFacts>,
     /// The time at which the user last asked for an erasure.
     pub erased_at: Option<UnixMillis>,
-    /// Whether the user's last erasure here came from a move away.
-    pub was_erased_by_move: bool,
+    /// The user's part in merges.
+    pub role: UserRole,
 }
 
 /// News about a user.
@@ -36,12 +38,20 @@ pub enum UserClaim<'a> {
     App(&'a ConsentPatch),
     /// The facts of a token. They may have waited in the buffer.
     Token(&'a StoredRequestFacts),
+    /// The facts from a caller who may not correct them, such as a mailing list. Only what is stricter counts.
+    Hint(&'a StoredRequestFacts),
     /// The facts and the consent in the rows of an import.
     Import(&'a StoredRequestFacts, Consent),
     /// The knowledge of a former home, when the user moves here.
     Arrival(&'a KnownUser),
     /// The time at which the user moved away, and left rows behind.
     Departure(UnixMillis),
+    /// The knowledge about this guest's account. Its refusals, its age and its departure hold, whatever the guest says.
+    Account(&'a KnownUser),
+    /// The knowledge about one of this account's guests. The app has dropped that id, so a later word of the account holds.
+    Guest(&'a KnownUser),
+    /// The knowledge about a guest who joins this account at this time. All its refusals hold.
+    NewGuest(&'a KnownUser, UnixMillis),
 }
 
 impl KnownUser {
@@ -55,9 +65,15 @@ impl KnownUser {
         match claim {
             UserClaim::App(patch) => merged.take_choice(patch)?,
             UserClaim::Token(facts) => merged.take_facts(facts),
+            UserClaim::Hint(facts) => merged.take_hint(facts),
             UserClaim::Import(facts, consent) => merged.take_import(facts, consent),
             UserClaim::Arrival(former) => merged.take_former_home(former),
             UserClaim::Departure(at) => merged.end_permissions(at),
+            UserClaim::Account(account) => merged.follow_account(account),
+            UserClaim::Guest(guest) => merged.follow_guest(guest),
+            UserClaim::NewGuest(guest, joined_at) => {
+                merged.take_refusals(&guest.choices, |_, at| Some(at.max(joined_at)));
+            }
         }
         Ok(merged)
     }
@@ -65,7 +81,94 @@ impl KnownUser {
     /// Returns whether the user has moved to another domain, and has not come back.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        self.choices.left_at.is_some() || self.was_erased_by_move && !self.has_rows
+        self.choices.left_at.is_some()
+    }
+
+    /// Returns whether the user has left or was erased, and has permitted nothing since.
+    #[must_use]
+    pub fn is_gone(&self) -> bool {
+        self.has_left() || self.erased_at.is_some() && !self.choices.has_permission()
+    }
+
+    /// Returns the switch for an event whose token was issued by that time. An open tab must not begin a new profile of
+    /// a user who was erased.
+    #[must_use]
+    pub fn toggle_for_events(&self, issued_by: Option<UnixMillis>) -> Toggle {
+        let is_from_before = issued_by.is_some() && issued_by < self.erased_at;
+        if is_from_before && self.is_gone() { Toggle::Off } else { self.choices.toggle_in_force() }
+    }
+
+    /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, or from a
+    /// release that knew no guests.
+    #[must_use]
+    pub fn is_account(&self) -> bool {
+        let is_imported = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
+        self.role == UserRole::Account || is_imported
+    }
+
+    /// Returns the stored age, if it is a child's.
+    #[must_use]
+    pub fn child_age(&self) -> Option<(AgeBand, AgeAssurance)> {
+        let facts = self.facts.as_ref().filter(|facts| facts.is_minor());
+        facts.map(|facts| (facts.age_band, facts.age_assurance))
+    }
+
+    fn follow_account(&mut self, account: &Self) {
+        self.take_refusals(&account.choices, |_, at| Some(at));
+        self.take_child_age(account);
+        if let Some(left_at) = account.choices.left_at {
+            self.end_permissions(left_at);
+        }
+    }
+
+    fn follow_guest(&mut self, guest: &Self) {
+        self.take_refusals(&guest.choices, |own_at, at| (at >= own_at).then_some(at));
+        let stated_at = |user: &Self| user.facts.as_ref().map(|facts| facts.stated_at);
+        if stated_at(guest) > stated_at(self) {
+            self.take_child_age(guest);
+        }
+    }
+
+    /// Takes each refusal that `date_refusal` gives a time. It gets the times of the own answer and of the refusal.
+    fn take_refusals(
+        &mut self,
+        other: &ConsentState,
+        date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis> + Copy,
+    ) {
+        let own = &mut self.choices;
+        let ([consent, sensitive, toggle], [consent_at, sensitive_at, toggle_at]) =
+            (&mut own.answered_at, other.answered_at);
+        take_refusal((&mut own.consent, consent), (other.consent, consent_at), date_refusal);
+        take_refusal(
+            (&mut own.sensitive, sensitive),
+            (other.sensitive, sensitive_at),
+            date_refusal,
+        );
+        take_refusal((&mut own.toggle, toggle), (other.toggle, toggle_at), date_refusal);
+        own.asked_at = own.answered_at.into_iter().fold(own.asked_at, UnixMillis::max);
+    }
+
+    fn take_child_age(&mut self, other: &Self) {
+        if let Some(child) = other.facts.as_ref().filter(|facts| facts.is_minor()) {
+            self.take_hint(&StoredRequestFacts {
+                gpc: GlobalPrivacyControl::Absent,
+                ..child.clone()
+            });
+        }
+    }
+
+    fn take_hint(&mut self, stated: &StoredRequestFacts) {
+        let Some(own) = &mut self.facts else {
+            self.facts = stated.is_minor().then(|| stated.clone());
+            return;
+        };
+        if is_younger(stated.age_band, own.age_band) {
+            own.keep_younger_age(stated);
+            own.stated_at = own.stated_at.max(stated.stated_at);
+        }
+        if stated.gpc == GlobalPrivacyControl::Sent {
+            own.gpc = stated.gpc;
+        }
     }
 
     fn take_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
@@ -85,11 +188,15 @@ impl KnownUser {
             *at = patch.asked_at;
         }
         (own.answered_at, own.left_at) =
-            patch.merged.unwrap_or((own.answered_at, left_at.filter(|_| patch.consent.is_none())));
+            patch.merged.unwrap_or((own.answered_at, left_at.filter(|_| !patch.has_permission())));
         Ok(())
     }
 
     fn take_facts(&mut self, stated: &StoredRequestFacts) {
+        // The age of a guest may be that of its account.
+        if self.role == UserRole::Guest && self.child_age().is_some() {
+            return self.take_hint(stated);
+        }
         let own = self.facts.get_or_insert_with(|| stated.clone());
         if stated.stated_at < own.stated_at {
             own.keep_younger_age(stated);
@@ -164,76 +271,36 @@ impl StoredRequestFacts {
     /// Returns whether the age is known, and below 18.
     #[must_use]
     pub fn is_minor(&self) -> bool {
-        !matches!(self.age_band, AgeBand::Adult | AgeBand::Unknown)
+        is_child(self.age_band)
     }
 
     fn keep_younger_age(&mut self, other: &Self) {
-        let is_younger = other.age_band.lower_bound() < self.age_band.lower_bound();
-        if other.is_minor() && (is_younger || !self.is_minor()) {
+        if is_younger(other.age_band, self.age_band) {
             (self.age_band, self.age_assurance) = (other.age_band, other.age_assurance);
         }
     }
 }
 
-/// The meaning of an answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AnswerMeaning {
-    /// The user has not decided.
-    Open,
-    /// The user allows more than the law does by itself.
-    Permits,
-    /// The user objects.
-    Refuses,
+fn is_child(age: AgeBand) -> bool {
+    !matches!(age, AgeBand::Adult | AgeBand::Unknown)
 }
 
-/// The answer to one of the three questions that a user is asked.
-pub trait UserAnswer: Copy {
-    /// The value of an open question.
-    const OPEN: Self;
-
-    /// Returns the meaning.
-    fn meaning(self) -> AnswerMeaning;
-
-    /// Returns the answer, or an open one instead of a permission.
-    #[must_use]
-    fn without_permission(self) -> Self {
-        if self.meaning() == AnswerMeaning::Permits { Self::OPEN } else { self }
-    }
+/// Returns whether `age` is a child's, and `other` is higher or unknown.
+#[must_use]
+pub fn is_younger(age: AgeBand, other: AgeBand) -> bool {
+    is_child(age) && (!is_child(other) || age.lower_bound() < other.lower_bound())
 }
 
-impl UserAnswer for Consent {
-    const OPEN: Self = Self::None;
-
-    fn meaning(self) -> AnswerMeaning {
-        match self {
-            Self::None => AnswerMeaning::Open,
-            Self::Granted | Self::Parental => AnswerMeaning::Permits,
-            Self::Refused | Self::Withdrawn => AnswerMeaning::Refuses,
-        }
-    }
-}
-
-impl UserAnswer for Sensitive {
-    const OPEN: Self = Self::Unset;
-
-    fn meaning(self) -> AnswerMeaning {
-        match self {
-            Self::NotApplicable | Self::Unset => AnswerMeaning::Open,
-            Self::Yes => AnswerMeaning::Permits,
-            Self::No => AnswerMeaning::Refuses,
-        }
-    }
-}
-
-impl UserAnswer for Toggle {
-    const OPEN: Self = Self::Unset;
-
-    fn meaning(self) -> AnswerMeaning {
-        match self {
-            Self::Unset => AnswerMeaning::Open,
-            Self::On => AnswerMeaning::Permits,
-            Self::Off => AnswerMeaning::Refuses,
-        }
+fn take_refusal<T: UserAnswer>(
+    (own, own_at): (&mut T, &mut UnixMillis),
+    (other, other_at): (T, UnixMillis),
+    date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis>,
+) {
+    if other.meaning() == AnswerMeaning::Refuses
+        && own.meaning() != AnswerMeaning::Refuses
+        && let Some(at) = date_refusal(*own_at, other_at)
+    {
+        (*own, *own_at) = (other, at);
     }
 }
 
@@ -275,7 +342,7 @@ impl AnswerOrder {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::policy::{AgeAssurance, Service};
+    use bailiwick_core::policy::Service;
 
     use super::*;
 
@@ -341,5 +408,37 @@ mod tests {
         assert_eq!(age_after(UserClaim::Token(&silent)), "13");
         assert_eq!(age_after(UserClaim::Import(&later, Consent::Granted)), "13");
         assert_eq!(age_after(UserClaim::Token(&later)), "18+");
+    }
+
+    #[test]
+    fn a_guest_obeys_its_account_and_an_account_only_the_later_word_of_its_guest() {
+        let nobody = KnownUser::default();
+        let (refusing, granting) = (choose(&nobody, "refused", 5), choose(&nobody, "granted", 7));
+        let consent_after = |own: &KnownUser, claim| own.merge(claim).unwrap().choices.consent;
+        assert_eq!(consent_after(&granting, UserClaim::Account(&refusing)), Consent::Refused);
+        assert_eq!(consent_after(&granting, UserClaim::Guest(&refusing)), Consent::Granted);
+        let earlier = choose(&nobody, "granted", 3);
+        assert_eq!(consent_after(&earlier, UserClaim::Guest(&refusing)), Consent::Refused);
+        let joining = UserClaim::NewGuest(&refusing, UnixMillis(9));
+        assert_eq!(consent_after(&granting, joining), Consent::Refused);
+        assert_eq!(consent_after(&nobody, UserClaim::Account(&granting)), Consent::None);
+    }
+
+    #[test]
+    fn neither_a_hint_nor_the_token_of_a_guest_raises_an_age() {
+        let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+        let adult = StoredRequestFacts { home: "FR".parse().unwrap(), ..state_age("18+", 6) };
+        assert_eq!(child.merge(UserClaim::Hint(&adult)).unwrap(), child);
+        let guest = KnownUser { role: UserRole::Guest, ..KnownUser::default() };
+        let guest = guest.merge(UserClaim::Account(&child)).unwrap();
+        assert_eq!(guest.merge(UserClaim::Token(&adult)).unwrap().facts, child.facts);
+    }
+
+    #[test]
+    fn only_a_permission_ends_a_departure() {
+        let left = KnownUser::default().merge(UserClaim::Departure(UnixMillis(5))).unwrap();
+        assert_eq!(left.choices.toggle_in_force(), Toggle::Off);
+        assert!(choose(&left, "withdrawn", 6).is_gone());
+        assert!(!choose(&left, "granted", 6).is_gone());
     }
 }

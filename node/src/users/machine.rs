@@ -7,7 +7,8 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine, StateView};
 use prost::Message as _;
 
-use super::commands::apply::{AppliedPart, apply_command};
+use super::commands::apply::apply_command;
+use super::commands::restored_part::AppliedPart;
 use super::popular::ItemPopularity;
 use super::rows::outcome::{ApplyError, CommandOutcome};
 use super::rows::row_cipher::RowCipher;

@@ -7,6 +7,7 @@
 //! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Counters name
 //! items, because they count users and name none.
 
+mod answers;
 pub(crate) mod commands;
 mod last_word;
 mod machine;
@@ -18,12 +19,13 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use answers::{AnswerMeaning, UserAnswer};
 pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
-pub use commands::apply::AppliedPart;
-pub use commands::builder::{
-    CommandBuildError, CommandBuilder, CommandTime, UserErasure, check_command,
-};
-pub use last_word::{AnswerMeaning, BEFORE_ANY_CHOICE, KnownUser, UserAnswer, UserClaim};
+pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, UserErasure};
+pub use commands::checks::check_command;
+pub use commands::links::GUESTS_MAX;
+pub use commands::restored_part::AppliedPart;
+pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
 pub use machine::UsersMachine;
 pub use popular::{ItemPopularity, release_popular_items};
 pub(crate) use popular::{release_shared_counts, share_counts};

@@ -6,6 +6,7 @@ mod domain_order;
 mod erasures;
 mod event_pages;
 mod log_heads;
+mod merged;
 mod row_reader;
 mod scan;
 mod tallies;
@@ -15,8 +16,8 @@ use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, FactsRow, InterestsRow, KeyRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
-    TombstoneRow, WrappedKey,
+    self, BlocksRow, FactsRow, InterestsRow, KeyRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow,
+    UserRole, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -27,10 +28,11 @@ pub use self::counts::{GroupCount, GroupCounts, read_counts};
 pub(crate) use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
     ErasureCounts, ErasureProgress, are_marks_expired, count_erased_since, list_erasures,
-    read_erasure, read_refused_index,
+    read_erasure, read_last_erasure, read_refused_index, weigh_departure,
 };
 pub use self::event_pages::{EventPage, EventReader, TimePosition};
 pub use self::log_heads::read_log_heads;
+pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
 pub use self::row_reader::RowReader;
 pub(crate) use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
@@ -43,7 +45,7 @@ use super::rows::head::UserHead;
 use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
 use super::rows::schema::{UsersRowKind, VersionedRow};
-use super::rows::tombstone::{ErasureRecord, tombstone_key};
+use super::rows::tombstone::{ErasureRecord, find_departure, tombstone_key};
 use crate::crypto::{DataKey, SealError, UserKey};
 
 /// The number of rows read at once.
@@ -135,8 +137,12 @@ pub struct UserRecord {
     pub profile: UserProfile,
     /// Domains that hold a visitor's slice.
     pub slices: Vec<DomainId>,
+    /// The domain to which the user moves, or has moved.
+    pub new_home: Option<DomainId>,
     /// Items that must never be shown, newest first.
     pub blocked_items: Vec<BlockedItem>,
+    /// The user's part in merges.
+    pub role: UserRole,
 }
 
 /// The data that training reads of a user. It is pinned.
@@ -148,6 +154,10 @@ pub struct TrainingProfile {
     pub facts: StoredRequestFacts,
     /// The user's opinions and behavior.
     pub profile: UserProfile,
+    /// The user's part in merges.
+    pub role: UserRole,
+    /// The time at which the user's rows were made; 0 if an earlier release made them.
+    pub created_at: UnixMillis,
 }
 
 /// Reads the data of a user for training. Returns `None` if the user is unknown, or if no app has sent the
@@ -212,12 +222,13 @@ pub fn read_known_user(
     user: &UserKey,
 ) -> Result<Pinned<KnownUser>, UserReadError> {
     let mut known = KnownUser::default();
-    if let Some(TombstoneRow { wished_ms, asked_ms, .. }) = read_tombstone(reader, user)? {
-        known.erased_at = Some(UnixMillis(wished_ms.unwrap_or(asked_ms))).filter(|at| at.0 > 0);
-        known.was_erased_by_move = wished_ms.is_some_and(|ms| ms != asked_ms);
+    if let Some(row) = read_tombstone(reader, user)? {
+        known.erased_at =
+            Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0);
+        known.choices.left_at = find_departure(&row);
     }
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
-        known.has_rows = true;
+        (known.has_rows, known.role) = (true, rows.head.role);
         (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
     }
     Ok(Pinned::new(cipher.home().clone(), known))
@@ -269,6 +280,7 @@ pub fn read_user(
     user: &UserKey,
 ) -> Result<Option<Pinned<UserRecord>>, UserReadError> {
     let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
+    let slices: SlicesRow = rows.read_row(UsersRowKind::Slices)?.unwrap_or_default();
     let found = UserRecord {
         facts: rows.read_facts()?,
         consent: rows.read_consent()?,
@@ -276,7 +288,9 @@ pub fn read_user(
             .read_row::<InterestsRow>(UsersRowKind::Interests)?
             .unwrap_or_default()
             .into(),
-        slices: rows.read_slices()?,
+        slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
+        new_home: slices.new_home.map(DomainId::new).transpose()?,
+        role: rows.head.role,
         blocked_items: rows.read_blocked_items()?,
         profile: rows.head.profile.try_into()?,
     };
@@ -290,40 +304,13 @@ pub(crate) fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     let Some(user) = user else { return };
     let get = |kind: Kind| reader.get(&kind.user_row_key(user));
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
-    let [_, key_row, ..] = [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices].map(get);
+    let [_, key_row, ..] =
+        [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices, Kind::Merged].map(get);
     let has_no_head = |row: Bytes| decode_row(&row).is_ok_and(|row: KeyRow| row.head.is_none());
     if key_row.is_ok_and(|row| row.is_some_and(has_no_head)) {
         let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
     }
     let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
-}
-
-/// The users that were merged with one user.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct MergedUsers {
-    /// The account, if the user is a guest.
-    pub account: Option<UserKey>,
-    /// The guests, if the user is an account.
-    pub guests: Vec<UserKey>,
-}
-
-/// Reads with whom a user was merged.
-///
-/// # Errors
-/// [`UserReadError`].
-pub fn read_merged_users(
-    reader: &RowReader,
-    cipher: &RowCipher,
-    user: &UserKey,
-) -> Result<MergedUsers, UserReadError> {
-    let rows = UserRows::open(reader, cipher, user)?;
-    let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
-    let MergedRow { account, guests, .. } = row.flatten().unwrap_or_default();
-    let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
-    Ok(MergedUsers {
-        account: account.and_then(to_key),
-        guests: guests.into_iter().filter_map(to_key).collect(),
-    })
 }
 
 /// Reads the user's wrapped data key, if there is one.
@@ -423,6 +410,8 @@ impl<'a> UserRows<'a> {
         let found = TrainingProfile {
             consent: self.read_consent()?,
             facts,
+            role: self.head.role,
+            created_at: UnixMillis(self.head.created_ms),
             profile: self.head.profile.try_into()?,
         };
         Ok(Some(Pinned::new(self.cipher.home().clone(), found)))
@@ -444,11 +433,6 @@ impl<'a> UserRows<'a> {
 
     fn read_facts(&self) -> Result<Option<StoredRequestFacts>, UserReadError> {
         self.head.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
-    }
-
-    fn read_slices(&self) -> Result<Vec<DomainId>, UserReadError> {
-        let row: SlicesRow = self.read_row(UsersRowKind::Slices)?.unwrap_or_default();
-        Ok(row.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?)
     }
 
     fn read_blocked_items(&self) -> Result<Vec<BlockedItem>, UserReadError> {

@@ -102,6 +102,12 @@ impl UsersReplica {
         }
     }
 
+    /// Applies later commands as a restore to this time does.
+    pub(crate) fn restore_until(&mut self, until: UnixMillis) {
+        let machine = UsersMachine::new(self.cipher.clone(), self.popularity.clone());
+        self.machine = machine.with_part(super::AppliedPart::WishesAfter(until));
+    }
+
     pub(crate) fn reader(&self) -> RowReader {
         self.group.reader().into()
     }

@@ -1,346 +1,305 @@
-//! Random lives of users against a small model. Consents, refusals, ages, imports, moves and erasures come by all ways
-//! and to all domains: late, twice, and with wrong clocks. Nothing may be linked or trained on against the last word.
+//! Random lives of people against a small model. Consents, refusals, ages, imports, moves, logins, mails and erasures
+//! come by all ways and to all domains: late, twice, and with wrong clocks. Days pass in the middle of each life.
+//! Nothing may be linked, trained on or advertised against the last word of any of a person's ids.
+
+mod calls;
+mod model;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, Instant};
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::pinned::LocalDomain;
-use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
+use bailiwick_core::policy::AgeBand;
 use bailiwick_core::rng::CounterRng;
-use bailiwick_node::crypto::UserKey;
-use bailiwick_node::event_buffer::BufferedBatch;
-use bailiwick_node::learning::may_train_on;
-use bailiwick_node::service::UserShard;
-use bailiwick_node::users::{EventKind, StoredRequestFacts, UserEvent, read};
-use bailiwick_proto::v1::events_server::Events as _;
-use bailiwick_proto::v1::imports_client::ImportsClient;
-use bailiwick_proto::v1::person_server::Person as _;
-use bailiwick_proto::{edge, v1};
+use bailiwick_node::learning::{RetrainingSchedule, may_train_on};
+use bailiwick_node::upkeep::ScanOrder;
+use bailiwick_node::users::{UserRecord, read};
 
-use crate::world::{HOMES, ISSUER, TestCluster, request, until};
+use self::calls::{ServerKeys, create_keys};
+use self::model::{Act, Call, Home, PersonModel};
+use crate::retention::pass_days;
+use crate::world::{HOMES, TestCluster};
 
 const LIVES: u64 = 150;
-const STEPS: u64 = 24;
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Act {
-    Choose(&'static str),
-    Switch,
-    View,
-    BufferedView,
-    Erase,
-    Import(&'static str, AgeBand),
-    Move,
-}
-
-/// An act with the token and the time that it had at the edge.
-#[derive(Debug, Clone, Copy)]
-struct Call {
-    act: Act,
-    home: (&'static str, &'static str),
-    age: AgeBand,
-    at: UnixMillis,
-    is_edge_ahead: bool,
-}
-
-/// A user, as far as the cluster has acknowledged their calls.
-#[derive(Default)]
-struct UserModel {
-    /// The consents with their times. An erasure counts as `none`, and an import's is older than all.
-    words: Vec<(UnixMillis, &'static str)>,
-    /// The number of words that the home can't know before the next move.
-    unknown_words: usize,
-    /// The former homes that no move has told yet.
-    untold: BTreeSet<&'static str>,
-    /// The time at which the home last heard that the user is a child.
-    child_since: Option<UnixMillis>,
-}
-
-impl UserModel {
-    fn leave(&mut self, domain: &'static str) {
-        self.untold.insert(domain);
-        (self.unknown_words, self.child_since) = (self.words.len(), None);
-    }
-
-    /// Germany needs a consent. Elsewhere it is enough that the user does not object.
-    fn allows_profile(&self, domain: &str) -> bool {
-        let known = self.words[self.unknown_words..].iter();
-        match known.max_by_key(|(at, word)| (*at, *word != "granted")) {
-            Some((_, "granted")) => true,
-            Some((_, "none")) => domain != "eu",
-            Some(_) => false,
-            None => domain != "eu" || !self.untold.is_empty(),
-        }
-    }
-
-    fn note_age(&mut self, call: &Call) {
-        match (call.age, call.act) {
-            (_, Act::Import(..)) => {}
-            (_, Act::Erase) => self.child_since = None,
-            (AgeBand::Adult, _) => self.child_since = self.child_since.filter(|at| *at > call.at),
-            (_, Act::View) => self.child_since = self.child_since.max(Some(call.at)),
-            _ => {}
-        }
-    }
-}
+/// The steps of a life before and after the days pass.
+const STEPS: [Range<u64>; 2] = [0..22, 22..30];
+/// In `eu`, a profile that is unused for three days expires.
+const SHORT_TIMES: &str = "\n[[limits]]\ncite = \"A test\"\nstatus = \"firm\"\nprofile_days = 4\n";
 
 struct Life<'a> {
     world: &'a TestCluster,
+    keys: &'a ServerKeys,
+    seed: u64,
     name: String,
-    home: (&'static str, &'static str),
-    model: UserModel,
-    calls: u32,
+    home: Home,
+    age: AgeBand,
+    model: PersonModel,
+    /// A token from just before the last erasure.
+    old_token: Option<String>,
+    /// The calls so far, one a line.
+    story: Vec<String>,
     linked_count: u32,
+    /// The broken promises, each with the calls that first led to it.
+    broken: BTreeMap<&'static str, String>,
 }
 
 impl Life<'_> {
-    fn caller(&self, call: &Call) -> edge::Caller {
-        let token = (call.home.1, call.age);
-        let caller = self.world.caller_of_age(&self.name, token, "person events import");
-        edge::Caller {
-            asked_ms: call.at.0 + if call.is_edge_ahead { 3_600_000 } else { 0 },
-            ..caller
-        }
+    async fn read_record(&self, name: &str, domain: &str) -> UserRecord {
+        let (key, shard, local) = self.find_rows(name, domain).await;
+        shard.read_user(&key).unwrap().into_local(&local).unwrap()
     }
 
-    async fn find_rows(&self, domain: &str) -> (UserKey, UserShard, LocalDomain) {
-        let shards = self.world.components(TestCluster::of_domain(domain)).users.shards();
-        let key = shards.user_key(&ISSUER.parse().unwrap(), &self.name.parse().unwrap());
-        let shard = shards.shard_of(&key);
-        shard.group.read_barrier(Duration::from_secs(60)).await.unwrap();
-        (key, shard, LocalDomain::from_certificate(domain.parse().unwrap()))
+    async fn is_linked(&self, name: &str, domain: &str, item: &str) -> bool {
+        self.read_record(name, domain)
+            .await
+            .profile
+            .behavior
+            .iter()
+            .any(|own| own.item.as_str() == item)
     }
 
-    async fn deliver_from_buffer(&self, call: &Call, item: &str) {
-        let ((key, shard, _), node) =
-            (self.find_rows(call.home.0).await, TestCluster::of_domain(call.home.0));
-        let event = UserEvent {
-            id: item.parse().unwrap(),
-            item: item.parse().unwrap(),
-            kind: EventKind::View,
-            value: None,
-            at: call.at,
-            log_id: None,
-            position: None,
-            order: None,
-            undo: None,
-        };
-        let request_facts = StoredRequestFacts {
-            home: call.home.1.parse().unwrap(),
-            location: call.home.1.parse().unwrap(),
-            service: Service::General,
-            age_band: call.age,
-            age_assurance: AgeAssurance::Declared,
-            gpc: GlobalPrivacyControl::Absent,
-            stated_at: call.at,
-        };
-        let (received_at, asked_at, events) = (call.at, call.at, vec![event]);
-        let batch = BufferedBatch { user_key: key, received_at, asked_at, request_facts, events };
-        let buffer = Arc::clone(&self.world.components(node).event_buffer);
-        buffer.store_batch(&shard.cipher, &batch).unwrap();
-        self.world.services(node).events.flush_buffer().await;
-        until("the buffer is empty", || buffer.usage().batches == 0).await;
-    }
-
-    /// Returns whether the call was acknowledged.
-    async fn send(&self, call: &Call, item: &str) -> bool {
-        let (services, caller) =
-            (self.world.services(TestCluster::of_domain(call.home.0)), self.caller(call));
-        let (id, kind) = (item.to_owned(), "view".to_owned());
-        match call.act {
-            Act::Choose(_) | Act::Switch => {
-                let mut change = v1::PutConsentRequest::default();
-                match call.act {
-                    Act::Choose(word) => change.consent = Some(word.into()),
-                    _ => change.sensitive = Some("no".into()),
-                }
-                services.users.put_consent(request(caller, change)).await.is_ok()
-            }
-            Act::View => {
-                let at = call.is_edge_ahead.then(|| "2099-01-01T00:00:00Z".to_owned());
-                let events =
-                    vec![v1::Event { id, item: item.into(), kind, at, ..Default::default() }];
-                let batch = v1::RecordEventsRequest { events, receipt: None };
-                services
-                    .events
-                    .record(request(caller, batch))
-                    .await
-                    .is_ok_and(|own| own.get_ref().past == 0)
-            }
-            Act::BufferedView => {
-                self.deliver_from_buffer(call, item).await;
-                true
-            }
-            Act::Erase => services.users.erase(request(caller, v1::EraseRequest {})).await.is_ok(),
-            Act::Import(word, age) => {
-                let at = jiff::Timestamp::from_millisecond(call.at.0).ok().map(|at| at.to_string());
-                let (person, age_band, consent) =
-                    (self.name.clone(), Some(age.to_string()), Some(word.into()));
-                let item = item.to_owned();
-                let row = v1::ImportedEvent {
-                    person,
-                    age_band,
-                    consent,
-                    id,
-                    item,
-                    kind,
-                    at,
-                    ..Default::default()
-                };
-                let mut client = ImportsClient::new(services.build_routes());
-                let answer = client.events(request(caller, futures::stream::iter([row]))).await;
-                answer.unwrap().get_ref().left_out.is_empty()
-            }
-            Act::Move => {
-                let moved =
-                    services.users.move_home(request(caller, v1::MoveRequest::default())).await;
-                moved.is_ok_and(|own| {
-                    own.get_ref().not_asked.is_empty() && own.get_ref().unreachable.is_empty()
-                })
-            }
-        }
-    }
-
-    fn note_acknowledged(&mut self, call: &Call) {
-        let model = &mut self.model;
-        match call.act {
-            Act::Choose(word) => model.words.push((call.at, word)),
-            Act::Erase => model.words.push((call.at, "none")),
-            Act::Import(word @ "granted", _) => model.words.push((UnixMillis(1), word)),
-            Act::Import(word @ "refused", _) if model.untold.is_empty() => {
-                model.words.push((UnixMillis(1), word))
-            }
-            Act::Move => (model.unknown_words, model.untold) = (0, BTreeSet::new()),
-            _ => {}
-        }
-        match call.home == self.home {
-            true => model.note_age(call),
-            // A call that was held up has reached a former home.
-            false => model.leave(call.home.0),
-        }
-    }
-
-    /// Makes a call, and returns the promise that is broken after it.
-    async fn try_call(&mut self, call: &Call) -> Option<&'static str> {
-        self.calls += 1;
-        let item = format!("{}-{}", self.name, self.calls);
-        if self.send(call, &item).await {
-            self.note_acknowledged(call);
-        }
-        let (key, shard, local) = self.find_rows(self.home.0).await;
-        let record = shard.read_user(&key).unwrap().into_local(&local).unwrap();
-        let is_linked = record.profile.behavior.iter().any(|own| own.item.as_str() == item);
-        self.linked_count += u32::from(is_linked);
-        let is_child = self.model.child_since.is_some()
-            || matches!(call.act, Act::Import(_, AgeBand::Thirteen));
-        match call.act {
-            Act::Import("refused", _) if is_linked => return Some("a row that refuses is linked"),
-            _ if is_linked && !self.model.allows_profile(self.home.0) => {
-                return Some("an event is linked without consent");
-            }
-            _ if is_linked && is_child && self.home.0 == "eu" => {
-                return Some("a child's view is linked");
-            }
-            _ => {}
-        }
-        for (domain, _) in
-            HOMES.into_iter().filter(|(domain, _)| !self.model.untold.contains(domain))
-        {
-            let (key, shard, local) = self.find_rows(domain).await;
-            let found = read::read_training_profile(shard.group.reader(), &shard.cipher, &key);
-            let Some(user) = found.unwrap().map(|user| user.into_local(&local).unwrap()) else {
-                continue;
-            };
+    async fn is_trained_on(&self, name: &str, domain: &str) -> bool {
+        let (key, shard, local) = self.find_rows(name, domain).await;
+        let found = read::read_training_profile(shard.group.reader(), &shard.cipher, &key);
+        found.unwrap().map(|user| user.into_local(&local).unwrap()).is_some_and(|user| {
             let (policy, place) = (
                 &self.world.components(TestCluster::of_domain(domain)).context.policy,
                 &user.facts.home,
             );
             let law = policy.resolve(place, place, self.world.clock()());
-            match domain == self.home.0 {
-                _ if user.profile.behavior.is_empty()
-                    || !may_train_on(&law, &user, &local, None) => {}
-                false => return Some("a former home trains"),
-                true if !self.model.allows_profile(domain) => {
-                    return Some("the home trains without consent");
-                }
-                true if self.model.child_since.is_some() => return Some("a child is trained on"),
-                true => {}
-            }
-        }
-        None
+            !user.profile.behavior.is_empty() && may_train_on(&law, &user, &local, None)
+        })
     }
 
-    /// Lives one life. Returns the first broken promise, with the calls that led to it.
-    async fn run(&mut self, seed: u64) -> Option<(&'static str, String)> {
+    fn forbid(&mut self, is_broken: bool, promise: &'static str) {
+        if is_broken {
+            let story = || format!("seed {}:\n  {}", self.seed, self.story.join("\n  "));
+            self.broken.entry(promise).or_insert_with(story);
+        }
+    }
+
+    async fn check_links(&mut self, call: &Call, item: &str) {
+        let home = self.home.0;
+        let is_linked = self.is_linked(&self.name, home, item).await;
+        self.linked_count += u32::from(is_linked);
+        let is_child = self.model.child_since.is_some()
+            || matches!(call.act, Act::Import(_, AgeBand::Thirteen));
+        self.forbid(
+            is_linked && matches!(call.act, Act::Import("refused", _)),
+            "a row that refuses is linked",
+        );
+        self.forbid(
+            is_linked && !self.model.allows_profile(home),
+            "an event is linked without consent",
+        );
+        self.forbid(is_linked && is_child && home == "eu", "a child's view is linked");
+        match (call.act, self.model.guests.last()) {
+            (Act::OldTokenView, _) => self.forbid(
+                is_linked && self.model.is_erased(),
+                "a token from before the erasure links",
+            ),
+            (Act::OldAddressView((domain, _)), _) => {
+                self.forbid(self.is_linked(&self.name, domain, item).await, "a former home links");
+            }
+            (Act::GuestView, Some(guest)) => {
+                let is_linked = self.is_linked(guest, home, item).await;
+                self.forbid(
+                    is_linked && self.model.refuses(),
+                    "a guest is linked against its account's refusal",
+                );
+            }
+            _ => {}
+        }
+    }
+
+    async fn check_training(&mut self) {
+        let (home, is_child) = (self.home.0, self.model.child_since.is_some());
+        for (domain, _) in HOMES {
+            if self.model.untold.contains(domain) || !self.is_trained_on(&self.name, domain).await {
+                continue;
+            }
+            self.forbid(domain != home, "a former home trains");
+            self.forbid(
+                domain == home && !self.model.allows_profile(home),
+                "the home trains without consent",
+            );
+            self.forbid(domain == home && is_child, "a child is trained on");
+        }
+        for guest in self.model.guests.clone() {
+            let is_trained_on =
+                (is_child || self.model.refuses()) && self.is_trained_on(&guest, home).await;
+            self.forbid(
+                is_trained_on && self.model.refuses(),
+                "a guest is trained on against its account's refusal",
+            );
+            self.forbid(is_trained_on && is_child, "a child's guest is trained on");
+        }
+        for (domain, guest) in self.model.former_guests.clone() {
+            let is_trained_on =
+                self.model.told.contains(domain) && self.is_trained_on(&guest, domain).await;
+            self.forbid(
+                is_trained_on && !self.model.untold.contains(domain),
+                "a former home trains on a guest",
+            );
+        }
+    }
+
+    async fn check_mail(&mut self, address: Home) {
+        let before = self.read_record(&self.name, address.0).await.facts;
+        let mail = self.fetch_mail(address).await;
+        let after = self.read_record(&self.name, address.0).await.facts;
+        self.forbid(before != after, "a mailing list changes a person");
+        let is_profiled = mail.decision.unwrap().variant.starts_with("profile_");
+        let (is_home, has_left) = (address == self.home, self.model.told.contains(address.0));
+        let is_child = self.model.child_since.is_some() && address.0 == "eu";
+        let is_barred = is_home && (!self.model.allows_profile(address.0) || is_child);
+        self.forbid(
+            is_profiled && (is_barred || has_left),
+            "an advertisement uses a profile against the last word",
+        );
+        let has_notice = mail.notices.iter().any(|notice| notice.key == "erased_user");
+        let is_gone = has_left || is_home && self.model.is_erased();
+        self.forbid(is_gone && !has_notice, "a mail goes to a user who is gone");
+    }
+
+    async fn try_call(&mut self, call: &Call) {
+        let Call { act, home, age, at, is_by_key, .. } = *call;
+        let way = if is_by_key { "key" } else { "token" };
+        self.story.push(format!("{act:?} in {} by {way}, {age}, at {}", home.0, at.0 % 100_000));
+        let (item, mut former_homes) =
+            (format!("{}-{}", self.name, self.story.len()), BTreeSet::new());
+        for (domain, _) in HOMES.into_iter().filter(|own| act == Act::Move && *own != home) {
+            let (key, shard, _) = self.find_rows(&self.name, domain).await;
+            former_homes
+                .extend(read::has_rows(shard.group.reader(), &key).unwrap().then_some(domain));
+        }
+        if self.send(call, &item).await {
+            self.model.note_acknowledged(call, self.home);
+            self.model.told.extend(former_homes);
+        }
+        if let Act::Mail(address) = act {
+            self.check_mail(address).await;
+        }
+        self.check_links(call, &item).await;
+        self.check_training().await;
+    }
+
+    fn draw_act(draw: impl Fn(u64, usize) -> usize, home: Home) -> Act {
         use AgeBand::{Adult, Thirteen};
-        let (rng, mut held, mut story, mut age) =
-            (CounterRng::new(seed), Vec::new(), String::new(), Adult);
-        for step in 0..STEPS {
+        let anywhere = HOMES[draw(8, 3)];
+        let imports =
+            [("granted", Adult), ("refused", Adult), ("none", Adult), ("granted", Thirteen)];
+        let acts = [
+            [Act::Choose("granted"), Act::Choose("granted"), Act::Choose("withdrawn"), Act::Switch],
+            [Act::View, Act::View, Act::View, Act::BufferedView],
+            [Act::Move, Act::Move, Act::Move, Act::Erase],
+            imports.map(|(word, age)| Act::Import(word, age)),
+            [
+                Act::LogIn,
+                Act::LogIn,
+                Act::GuestView,
+                Act::GuestChoose(["granted", "withdrawn"][draw(9, 2)]),
+            ],
+            [
+                Act::OldTokenView,
+                Act::OldAddressView(anywhere),
+                Act::Mail(anywhere),
+                Act::Mail(home),
+            ],
+        ];
+        acts[draw(3, acts.len())][draw(4, 4)]
+    }
+
+    async fn live(&mut self, steps: Range<u64>) {
+        let (rng, mut held) = (CounterRng::new(self.seed), Vec::new());
+        for step in steps {
             let draw =
-                |purpose: u64, count: usize| rng.draw_u64(step * 8 + purpose) as usize % count;
-            self.world.pass(Duration::from_millis(5));
+                |purpose: u64, count: usize| rng.draw_u64(step * 16 + purpose) as usize % count;
             if draw(0, 8) == 0 {
-                age = if age == Adult { Thirteen } else { Adult };
+                self.age =
+                    if self.age == AgeBand::Adult { AgeBand::Thirteen } else { AgeBand::Adult };
             }
-            if draw(1, 6) == 0 && HOMES[draw(2, 3)] != self.home {
-                self.model.leave(self.home.0);
-                self.home = HOMES[draw(2, 3)];
+            if draw(1, 8) == 0 && HOMES[draw(2, 3)] != self.home {
+                self.model.change_home(self.home.0, HOMES[draw(2, 3)].0);
+                (self.home, self.old_token) = (HOMES[draw(2, 3)], None);
             }
-            let acts = [
-                [
-                    Act::Choose("granted"),
-                    Act::Choose("granted"),
-                    Act::Choose("withdrawn"),
-                    Act::Switch,
-                ],
-                [Act::View, Act::View, Act::View, Act::BufferedView],
-                [Act::Move, Act::Move, Act::Move, Act::Erase],
-                [("granted", Adult), ("refused", Adult), ("none", Adult), ("granted", Thirteen)]
-                    .map(|(word, age)| Act::Import(word, age)),
-            ];
-            let (act, at) = (acts[draw(3, 4)][draw(4, 4)], self.world.clock()());
-            let mut call = Call { act, home: self.home, age, at, is_edge_ahead: false };
-            let can_wait = !matches!(act, Act::Move | Act::Import(..));
+            let act = Self::draw_act(draw, self.home);
+            if act == Act::Erase && !self.model.is_erased() {
+                self.old_token = self.world.caller(&self.name, self.home.1, "events").token;
+            }
+            self.world.pass(Duration::from_millis(5));
+            let can_wait = matches!(
+                act,
+                Act::Choose(_) | Act::Switch | Act::View | Act::BufferedView | Act::Erase
+            );
+            let is_by_key = (can_wait || act == Act::LogIn) && draw(7, 4) == 0;
+            let (home, age, at) = (self.home, self.age, self.world.clock()());
+            let call = Call { act, home, age, at, is_edge_ahead: false, is_by_key };
             let mut calls = match draw(5, 8) {
                 0 if can_wait => vec![],
                 1 => vec![call, call],
-                2 if act != Act::Erase => {
-                    call.is_edge_ahead = true;
-                    vec![call]
+                2 if !matches!(act, Act::Erase | Act::LogIn) => {
+                    vec![Call { is_edge_ahead: true, ..call }]
                 }
                 _ => vec![call],
             };
             held.extend(calls.is_empty().then_some(call));
             calls.extend((draw(6, 4) == 0).then(|| held.pop()).flatten());
             for call in calls {
-                story += &format!(
-                    "\n  {:?} in {}, {}, at {}",
-                    call.act,
-                    call.home.0,
-                    call.age,
-                    call.at.0 % 100_000
-                );
-                if let Some(promise) = self.try_call(&call).await {
-                    return Some((promise, story));
-                }
+                self.try_call(&call).await;
             }
         }
-        None
     }
 }
 
+/// Lets three days pass, and each domain scan its users.
+async fn pass_and_expire(world: &TestCluster) {
+    pass_days(world, 3).await;
+    for (domain, _) in HOMES {
+        let began = Instant::now();
+        // Peers confirm the new time with their next greetings.
+        loop {
+            let leader = world.leader(&format!("users-{domain}-0"));
+            let upkeep = leader.map(|leader| &world.services(leader).operator.upkeep);
+            match upkeep {
+                Some(upkeep) if upkeep.expire(ScanOrder::Now).await.is_ok() => break,
+                _ => assert!(began.elapsed() < Duration::from_secs(120), "{domain} did not scan"),
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+    world.until_ready().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_linked_or_trained_on_against_the_last_word() {
-    let world = TestCluster::start().await;
+async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
+    let world = TestCluster::with_law(RetrainingSchedule::NEVER, str::to_owned, SHORT_TIMES).await;
+    let keys = create_keys(&world).await;
+    let mut lives = Vec::from_iter((0..LIVES).map(|seed| Life {
+        world: &world,
+        keys: &keys,
+        seed,
+        name: format!("life-{seed}"),
+        home: HOMES[seed as usize % 3],
+        age: AgeBand::Adult,
+        model: PersonModel::default(),
+        old_token: None,
+        story: Vec::new(),
+        linked_count: 0,
+        broken: BTreeMap::new(),
+    }));
+    let [before, after] = STEPS;
+    for life in &mut lives {
+        life.live(before.clone()).await;
+    }
+    pass_and_expire(&world).await;
     let (mut broken, mut linked_count) = (BTreeMap::new(), 0);
-    for seed in 0..LIVES {
-        let (name, home, model) =
-            (format!("life-{seed}"), HOMES[seed as usize % 3], UserModel::default());
-        let mut life = Life { world: &world, name, home, model, calls: 0, linked_count: 0 };
-        if let Some((promise, story)) = life.run(seed).await {
-            broken.entry(promise).or_insert_with(Vec::new).push(format!("seed {seed}:{story}"));
+    for mut life in lives {
+        life.model.expire("eu", life.home);
+        life.story.push("three days pass".into());
+        life.live(after.clone()).await;
+        for (promise, story) in life.broken {
+            broken.entry(promise).or_insert_with(Vec::new).push(story);
         }
         linked_count += life.linked_count;
     }

@@ -763,6 +763,8 @@ pub enum BackupOrder {
     Now = 2,
     /// The same, but it takes nothing in the backup for granted.
     Full = 3,
+    /// Copies the log of `control` at once. Only the node that has done so answers with a line.
+    Ledger = 4,
 }
 impl BackupOrder {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -775,6 +777,7 @@ impl BackupOrder {
             Self::Verify => "BACKUP_ORDER_VERIFY",
             Self::Now => "BACKUP_ORDER_NOW",
             Self::Full => "BACKUP_ORDER_FULL",
+            Self::Ledger => "BACKUP_ORDER_LEDGER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -784,6 +787,7 @@ impl BackupOrder {
             "BACKUP_ORDER_VERIFY" => Some(Self::Verify),
             "BACKUP_ORDER_NOW" => Some(Self::Now),
             "BACKUP_ORDER_FULL" => Some(Self::Full),
+            "BACKUP_ORDER_LEDGER" => Some(Self::Ledger),
             _ => None,
         }
     }

@@ -321,6 +321,9 @@ pub struct SliceFilesAnswer {
     /// True if no file of the domain's members, and no backup, holds the slice.
     #[prost(bool, tag = "1")]
     pub is_clean: bool,
+    /// True if the domain has no row of this erasure. It never had the user, or a restore has undone the erasure.
+    #[prost(bool, tag = "2")]
+    pub is_unknown: bool,
 }
 /// Asks a former home for the data of the token's user. Only the home that the token names may ask.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -367,6 +370,24 @@ pub struct Handover {
     /// The time at which the user last asked for an erasure here, or 0. It comes also without a fingerprint.
     #[prost(int64, tag = "11")]
     pub erased_ms: i64,
+    /// The stored age, if it is a child's.
+    #[prost(message, optional, tag = "12")]
+    pub child: ::core::option::Option<ChildAge>,
+    /// True if no merge may take the user as a guest.
+    #[prost(bool, tag = "13")]
+    pub is_account: bool,
+    /// True if a guest of the user has a history of its own. It can't come along.
+    #[prost(bool, tag = "14")]
+    pub has_guest_history: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChildAge {
+    #[prost(string, tag = "1")]
+    pub band: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub assurance: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub stated_ms: i64,
 }
 /// A block of an item, or its end.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

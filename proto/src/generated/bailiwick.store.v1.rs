@@ -1165,6 +1165,9 @@ pub struct ExpireUser {
     pub events_before_ms: i64,
     #[prost(int64, tag = "3")]
     pub unused_before_ms: i64,
+    /// From log version 13 on: true for a guest whose account has all its refusals. They then don't keep the guest.
+    #[prost(bool, tag = "4")]
+    pub is_covered: bool,
 }
 /// The time at which the group's last scan ended.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1196,9 +1199,12 @@ pub struct PersonChange {
     /// unknown.
     #[prost(int64, tag = "5")]
     pub asked_ms: i64,
+    /// From log version 13 on.
+    #[prost(enumeration = "ChangeOrigin", tag = "6")]
+    pub origin: i32,
 }
 /// Erases everything that is stored about a user. The only personal data in the message is the user's row key.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ErasePerson {
     #[prost(bytes = "vec", tag = "1")]
     pub row_key: ::prost::alloc::vec::Vec<u8>,
@@ -1228,6 +1234,19 @@ pub struct ErasePerson {
     /// From log version 12 on: true if the proposer has found neither rows nor decisions of the user.
     #[prost(bool, tag = "10")]
     pub is_unknown: bool,
+    /// This field and the next exist from log version 13 on. The row key of the account that has taken the user's history.
+    #[prost(bytes = "vec", optional, tag = "11")]
+    pub merged_into: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, repeated, tag = "12")]
+    pub linked: ::prost::alloc::vec::Vec<LinkedErasure>,
+}
+/// The erasure of another id of the same person.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkedErasure {
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub receipt: ::prost::alloc::vec::Vec<u8>,
 }
 /// Records that another domain has erased its visitor slice of a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1310,6 +1329,9 @@ pub struct FactsRow {
 pub struct SliceNote {
     #[prost(string, tag = "1")]
     pub domain: ::prost::alloc::string::String,
+    /// From log version 13 on: true if the domain has no slice, but is the user's new home.
+    #[prost(bool, tag = "2")]
+    pub is_new_home: bool,
 }
 /// Events that are counted without a link to a user. Their marks are keyed with a salt that is destroyed when its day
 /// ends.
@@ -1359,6 +1381,9 @@ pub struct ListLabel {
     /// True if the law lets no count include the user.
     #[prost(bool, tag = "9")]
     pub is_uncounted: bool,
+    /// The length of the list. Lists of release 0.3 don't say.
+    #[prost(uint32, optional, tag = "10")]
+    pub items: ::core::option::Option<u32>,
 }
 /// Adds to the tallies of a label.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1374,6 +1399,9 @@ pub struct TallyChange {
     /// For a reaction: the keyed hash of list, item and kind. It serves to ignore repetitions.
     #[prost(bytes = "vec", tag = "4")]
     pub mark: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 13 on: the keyed hash of list and kind. It counts the reactions against the length of the list.
+    #[prost(bytes = "vec", tag = "5")]
+    pub list_mark: ::prost::alloc::vec::Vec<u8>,
 }
 /// The counts of one day's cell, or of one cell of an experiment's arm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1402,6 +1430,19 @@ pub struct MergedRow {
     /// For an account: its guests, the newest last.
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// From log version 13 on: this user's UserName, sealed under a key of the domain.
+    #[prost(message, optional, tag = "4")]
+    pub name: ::core::option::Option<Sealed>,
+}
+/// The id of a merged user. Other domains find a slice only by it, and the app has dropped it by the time of an erasure.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UserName {
+    #[prost(string, tag = "1")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub home: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AggregateEvent {
@@ -1478,6 +1519,12 @@ pub struct HeadRow {
     /// No item of `ProfileRow.older` is older. Absent without any.
     #[prost(int64, optional, tag = "11")]
     pub older_ms: ::core::option::Option<i64>,
+    /// This field and the next exist from log version 13 on.
+    #[prost(enumeration = "UserRole", tag = "12")]
+    pub role: i32,
+    /// The time at which the user's rows were made. 0 if they are older than that version.
+    #[prost(int64, tag = "13")]
+    pub created_ms: i64,
 }
 /// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1502,6 +1549,9 @@ pub struct PackedProfile {
     /// The day on which the user was counted for the item, plus 1. 0 means not by this entry.
     #[prost(uint32, repeated, tag = "8")]
     pub counted_days: ::prost::alloc::vec::Vec<u32>,
+    /// From log version 13 on: the day of each item of `ProfileRow.older`, as the difference to the one before.
+    #[prost(sint64, repeated, tag = "9")]
+    pub older_days: ::prost::alloc::vec::Vec<i64>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1633,6 +1683,9 @@ pub struct SlicesRow {
     pub format: u32,
     #[prost(string, repeated, tag = "2")]
     pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// From log version 13 on: the domain to which the user moves. Its server keys may fetch and erase these rows.
+    #[prost(string, optional, tag = "3")]
+    pub new_home: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Interaction {
@@ -1681,8 +1734,14 @@ pub struct TombstoneRow {
     /// From log version 10 on: the index of the last command that was refused since it may carry the erased key.
     #[prost(uint64, tag = "7")]
     pub refused_index: u64,
+    /// From log version 13 on: the time at which the user moved away, or 0 for a user who has not, or is back.
+    #[prost(int64, optional, tag = "8")]
+    pub left_ms: ::core::option::Option<i64>,
+    /// From log version 13 on: the account of a guest, until the guest has its link again.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub merged_into: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
-/// The state of an erasure. It names no user.
+/// The state of an erasure. It names no user, except a merged one whose slices are left.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ErasureRow {
     #[prost(uint32, tag = "1")]
@@ -1713,6 +1772,17 @@ pub struct ErasureRow {
     /// True if an earlier erasure of the same user has found something.
     #[prost(bool, tag = "11")]
     pub found_earlier: bool,
+    /// This field and the next three exist from log version 13 on. The first two are those of the HeadRow.
+    #[prost(enumeration = "UserRole", tag = "12")]
+    pub role: i32,
+    #[prost(int64, tag = "13")]
+    pub created_ms: i64,
+    /// The name from the MergedRow, until all slices are erased.
+    #[prost(message, optional, tag = "14")]
+    pub name: ::core::option::Option<Sealed>,
+    /// The report waits for these too.
+    #[prost(message, repeated, tag = "15")]
+    pub linked: ::prost::alloc::vec::Vec<LinkedErasure>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SliceErasure {
@@ -1844,6 +1914,9 @@ pub struct ReceiptBody {
     pub revision: u64,
     #[prost(int64, tag = "10")]
     pub issued_ms: i64,
+    /// The age band that home has stored, if it is a child's.
+    #[prost(string, optional, tag = "11")]
+    pub child_age_band: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignedReceipt {
@@ -1881,6 +1954,9 @@ pub struct BufferedBody {
     /// The time when the events were sent, by the clock of the edge. 0 means unknown.
     #[prost(int64, tag = "3")]
     pub asked_ms: i64,
+    /// The time by which the request's token was issued, if it says so.
+    #[prost(int64, optional, tag = "4")]
+    pub issued_ms: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {
@@ -1985,6 +2061,9 @@ pub struct DecisionSearch {
     pub row_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(int64, tag = "2")]
     pub before_ms: i64,
+    /// The row keys of the user's guests. Their decisions count too.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub guests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FoundDecisions {
@@ -2131,6 +2210,73 @@ pub struct SignedProbe {
     pub body: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
+}
+/// The way by which a change of a user has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ChangeOrigin {
+    /// A request about this user.
+    Request = 0,
+    Import = 1,
+    /// The history of a guest, or from a former home.
+    Transfer = 2,
+    /// The word of another id of the same person. It makes no user, and is no use by this one.
+    Link = 3,
+}
+impl ChangeOrigin {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Request => "CHANGE_ORIGIN_REQUEST",
+            Self::Import => "CHANGE_ORIGIN_IMPORT",
+            Self::Transfer => "CHANGE_ORIGIN_TRANSFER",
+            Self::Link => "CHANGE_ORIGIN_LINK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CHANGE_ORIGIN_REQUEST" => Some(Self::Request),
+            "CHANGE_ORIGIN_IMPORT" => Some(Self::Import),
+            "CHANGE_ORIGIN_TRANSFER" => Some(Self::Transfer),
+            "CHANGE_ORIGIN_LINK" => Some(Self::Link),
+            _ => None,
+        }
+    }
+}
+/// The part that a user has in merges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum UserRole {
+    Open = 0,
+    /// The user was imported, or has taken a guest. No merge takes it as a guest.
+    Account = 1,
+    Guest = 2,
+}
+impl UserRole {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Open => "USER_ROLE_OPEN",
+            Self::Account => "USER_ROLE_ACCOUNT",
+            Self::Guest => "USER_ROLE_GUEST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "USER_ROLE_OPEN" => Some(Self::Open),
+            "USER_ROLE_ACCOUNT" => Some(Self::Account),
+            "USER_ROLE_GUEST" => Some(Self::Guest),
+            _ => None,
+        }
+    }
 }
 /// Says whether training sums contained data of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

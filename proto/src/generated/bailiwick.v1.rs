@@ -1252,6 +1252,38 @@ pub struct ExportResponse {
     #[prost(message, repeated, tag = "14")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub complaints: ::prost::alloc::vec::Vec<Complaint>,
+    /// The guests that were merged into this user, the oldest first. Their decisions are among `decisions`.
+    #[prost(message, repeated, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub guests: ::prost::alloc::vec::Vec<GuestExport>,
+}
+/// The data that stand under the id of a merged guest.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestExport {
+    #[prost(message, optional, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub consent: ::core::option::Option<Consent>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub interests: ::core::option::Option<Interests>,
+    /// If the guests have over 2 MiB of events together, these follow the user's own in `events` instead.
+    #[prost(message, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub blocked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub visitor_slices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub facts: ::core::option::Option<AppFacts>,
+    #[prost(message, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub profile: ::prost::alloc::vec::Vec<ProfileItem>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1417,6 +1449,10 @@ pub struct MoveRequest {
     #[prost(bool, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub erase_rest: bool,
+    /// The code of the new home, in a request to the former one. Nothing moves yet, but a server key of the new home may then move the user.
+    #[prost(string, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub to: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -8717,6 +8753,26 @@ pub struct DraftEffect {
     #[prost(string, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub incomplete_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The data of this domain that shorter times of the draft would delete. Absent if they could not be counted.
+    #[prost(message, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub expiring: ::core::option::Option<ExpiringData>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpiringData {
+    #[prost(uint64, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub events: u64,
+    /// The unused profiles.
+    #[prost(uint64, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub profiles: u64,
+    /// True if the numbers come from a sample of the users.
+    #[prost(bool, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_estimate: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits::{
     BATCH_LIST_ITEMS_MAX, BATCH_LISTS_MAX, SLATE_ITEMS_DEFAULT, SLATE_ITEMS_MAX, TOKEN_LIFE_S_MAX,
 };
@@ -12,6 +13,16 @@ use crate::token_scope::TokenScope;
 use crate::v1;
 
 const TOKEN_LIFE_S_DEFAULT: u32 = 900;
+
+/// Returns the answer of a node to a request that no longer fits into its part of a batch. The router asks again.
+#[must_use]
+pub fn defer_batch_entry() -> v1::BatchError {
+    v1::BatchError {
+        kind: ErrorKind::Overloaded.to_string(),
+        message: "the answers before this one fill the message; send this request again".into(),
+        field: Some("requests".into()),
+    }
+}
 
 /// Returns the most items that the answer to one request of a batch can have.
 #[must_use]

@@ -47,7 +47,8 @@ impl LogVersion {
     /// its own law, and learns while it is alone. Adds the desk's cases, complaints, resets, the heads of decision logs,
     /// and the cells of the regulator's report.
     pub const TWELFTH: Self = Self(12);
-    /// Gives the domains' keys in the catalog a kind of row of their own. Before, they stood among the SKUs.
+    /// Gives the domains' keys in the catalog a kind of row of their own. Before, they stood among the SKUs. Adds the
+    /// roles of merged users, departures, linked erasures, the bound on reactions, and the marks of orders.
     pub const THIRTEENTH: Self = Self(13);
 
     /// The newest version that this build applies.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bailiwick_core::ids::Jurisdiction;
+use bailiwick_core::places::find_state_code;
 use bailiwick_net::certificates::{FILE_CHECK_INTERVAL, FileStamps};
 use maxminddb::{MaxMindDbError, Reader, WithinOptions};
 use parking_lot::RwLock;
@@ -21,21 +22,45 @@ struct RawRecord {
     country_code: Option<String>,
     #[serde(default)]
     subdivisions: Vec<RawArea>,
+    /// IPinfo has the state's code here.
+    region_code: Option<String>,
+    /// The state's name, in the flat files of IPinfo and of those who repack DB-IP.
+    #[serde(alias = "state1")]
+    region: Option<RawArea>,
+}
+
+#[derive(Deserialize)]
+struct RawNames {
+    en: Option<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum RawArea {
     Text(String),
-    Fields { iso_code: Option<String> },
+    /// DB-IP's free file has a state's name, and no code.
+    Fields {
+        iso_code: Option<String>,
+        names: Option<RawNames>,
+    },
 }
 
 impl RawArea {
     fn into_code(self) -> Option<String> {
         match self {
             Self::Text(code) => Some(code),
-            Self::Fields { iso_code } => iso_code,
+            Self::Fields { iso_code, .. } => iso_code,
         }
+    }
+
+    fn into_state(self, country: &str) -> Option<String> {
+        let name = match self {
+            Self::Fields { iso_code: Some(code), .. } if !code.is_empty() => return Some(code),
+            Self::Fields { names, .. } => names?.en?,
+            Self::Text(code) if (1..=3).contains(&code.len()) => return Some(code),
+            Self::Text(name) => name,
+        };
+        find_state_code(country, &name).map(str::to_owned)
     }
 }
 
@@ -43,7 +68,10 @@ impl RawRecord {
     /// Returns a code such as `US-CA`, or `US` if the file has no states.
     fn into_place(self) -> Option<Jurisdiction> {
         let country = self.country_code.or_else(|| self.country?.into_code())?;
-        let state = self.subdivisions.into_iter().next().and_then(RawArea::into_code);
+        let code = self.region_code.as_deref().and_then(|code| code.rsplit('-').next());
+        let code = code.map(|code| RawArea::Text(code.to_owned()));
+        let mut areas = self.subdivisions.into_iter().take(1).chain(code).chain(self.region);
+        let state = areas.find_map(|area| area.into_state(&country));
         let within = state.and_then(|state| format!("{country}-{state}").parse().ok());
         within.or_else(|| country.parse().ok()).filter(|_| country.len() == 2)
     }
@@ -58,11 +86,24 @@ struct PlaceDatabase {
 impl PlaceDatabase {
     fn load(path: &Path) -> Result<Self, String> {
         let problem = match Self::read_all(path) {
-            Ok(loaded) if loaded.places.values().any(Option::is_some) => return Ok(loaded),
+            Ok(loaded) if loaded.places.values().any(Option::is_some) => {
+                if loaded.lacks_states() {
+                    tracing::warn!(
+                        file = %path.display(),
+                        "the MMDB file names no state of the US, so no state's law applies to visitors; use a database of cities"
+                    );
+                }
+                return Ok(loaded);
+            }
             Ok(_) => "it names no countries; use a database of cities or countries".to_owned(),
             Err(error) => format!("{error}; download it again, and unpack it"),
         };
         Err(format!("{}: {problem}", path.display()))
+    }
+
+    fn lacks_states(&self) -> bool {
+        let mut places = self.places.values().flatten().map(|place| place.as_str());
+        places.clone().any(|place| place == "US") && !places.any(|place| place.starts_with("US-"))
     }
 
     fn read_all(path: &Path) -> Result<Self, MaxMindDbError> {

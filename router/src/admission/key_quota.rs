@@ -81,6 +81,7 @@ mod tests {
             name: name.into(),
             quota: 100,
             mode: KeyMode::Alone,
+            can_correct_facts: false,
         });
         let reserve = |key| quotas.reserve_turn(key, 1, Instant::now() + Duration::from_secs(1));
         let waits = Vec::from_iter((0..500).map_while(|_| reserve(&greedy).ok()));

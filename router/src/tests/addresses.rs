@@ -110,6 +110,28 @@ async fn the_address_counts_and_only_a_proxy_may_name_another() {
 }
 
 #[test]
+fn each_vendor_s_file_gives_the_state() {
+    let db_ip = |country: &str, name: &str| json!({"country": {"iso_code": country}, "subdivisions": [{"names": {"en": name}}]});
+    let ipinfo = |country: &str, name: &str, code: &str| json!({"country": "A name", "country_code": country, "region": name, "region_code": code});
+    let flat = |country: &str, name: &str| json!({"country": country, "region": name});
+    for records in [
+        [db_ip("US", "California"), db_ip("CA", "Quebec"), db_ip("DE", "Bavaria")],
+        [ipinfo("US", "California", "CA"), ipinfo("CA", "Quebec", "CA-QC"), ipinfo("DE", "", "")],
+        [flat("US", "California"), flat("CA", "Québec"), flat("DE", "Bavaria")],
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let places = open(folder.path(), &build_database(records.clone())).unwrap();
+        let found =
+            [1, 65, 129].map(|first| places.find_place(Ipv4Addr::new(first, 0, 0, 1).into()));
+        assert_eq!(
+            found.map(|it| it.unwrap().to_string()),
+            ["US-CA", "CA-QC", "DE"],
+            "{records:?}"
+        );
+    }
+}
+
+#[test]
 fn a_damaged_file_is_named_when_it_is_loaded() {
     let (folder, world) = (tempfile::tempdir().unwrap(), build_world());
     let mut wrong_pointer = world.clone();

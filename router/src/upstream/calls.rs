@@ -260,6 +260,13 @@ fn classify_status<T>(status: Status, effect: CallEffect) -> (CallOutcome, Attem
     match status.code() {
         // The node has no such method, so it did nothing. Another one may run a newer release.
         Code::Unimplemented => (CallOutcome::Refused, AttemptResult::TryNext(unknown_method())),
+        // No other node's answer would be shorter.
+        Code::OutOfRange if effect == CallEffect::Read => {
+            let words =
+                "the answer is too long for one message; ask for fewer items, or include less";
+            let failure = Failure::new(ErrorKind::Invalid, words);
+            (CallOutcome::Refused, AttemptResult::Settled(Err(failure)))
+        }
         _ if is_provably_unsent(&status) => {
             (CallOutcome::Lost, AttemptResult::TryNext(unreachable_failure()))
         }
@@ -361,6 +368,12 @@ mod tests {
         drop(listener);
         let status = call(address, Duration::from_secs(10)).await;
         check(&status, CallEffect::Write, (CallOutcome::Lost, true, ErrorKind::Unavailable));
+    }
+
+    #[test]
+    fn an_answer_that_is_too_long_is_no_fault_of_its_node() {
+        let status = Status::out_of_range("decoded message length too large");
+        check(&status, CallEffect::Read, (CallOutcome::Refused, false, ErrorKind::Invalid));
     }
 
     #[tokio::test]

@@ -75,6 +75,7 @@ pub(super) fn describe_effect(effect: &v1::DraftEffect) -> Vec<String> {
         let after = if before == after { "the same variant, on other terms" } else { after };
         lines.push(format!("  {count:>8}  {place:<6} {before} -> {after}"));
     }
+    lines.extend(bailiwick_pages::console::describe_expiring(effect));
     let missing = effect.incomplete_nodes.iter();
     lines.extend(missing.map(|node| format!("warning: the counts lack decisions of node {node}")));
     lines

@@ -8,6 +8,7 @@ use bailiwick_core::learning::{LearningError, TimedHistory};
 use bailiwick_core::pinned::{LocalDomain, PinnedError};
 use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
 use bailiwick_core::rng::CounterRng;
+use bailiwick_proto::store::ErasedLearning;
 
 use crate::blobs::sha256_of;
 use crate::crypto::UserKey;
@@ -82,16 +83,20 @@ pub struct DepartedUsers<'a> {
 
 impl DepartedUsers<'_> {
     /// Returns whether a user who may not be trained on now could have been in the served model.
-    fn has_left(&self, person: &TrainingProfile) -> bool {
+    fn weigh_user(&self, person: &TrainingProfile) -> ErasedLearning {
         let taken = !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
-        taken && self.model_learned_at.is_some_and(|since| person.consent.changed_at > since)
+        let since =
+            self.model_learned_at.filter(|since| taken && person.consent.changed_at > *since);
+        since.map_or(ErasedLearning::No, |at| {
+            read::weigh_departure(person.role, person.created_at, at)
+        })
     }
 
     /// The number of other users to leave out, besides those who left and those who were erased. Users who may not
     /// have been in the model do not count towards the minimum. But others must still be left out with them.
-    fn count_to_exclude(&self, left: u32, erased: ErasureCounts) -> usize {
-        let sure = left.saturating_add(erased.trained_on);
-        let anybody = sure > 0 || erased.maybe_trained_on > 0;
+    fn count_to_exclude(&self, gone: ErasureCounts) -> usize {
+        let sure = gone.trained_on;
+        let anybody = sure > 0 || gone.maybe_trained_on > 0;
         let missing = if anybody { self.missing_users_min.saturating_sub(sure) } else { 0 };
         usize::try_from(missing).unwrap_or(usize::MAX)
     }
@@ -126,8 +131,7 @@ impl UserHistory {
 #[derive(Default)]
 pub struct DomainHistories {
     kept: Vec<UserHistory>,
-    left: u32,
-    erased: ErasureCounts,
+    gone: ErasureCounts,
 }
 
 impl DomainHistories {
@@ -146,7 +150,7 @@ impl DomainHistories {
     ) -> Result<Self, TrainingDataError> {
         let mut found = Self::default();
         if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
-            found.erased = read::count_erased_since(reader, since)?;
+            found.gone = read::count_erased_since(reader, since)?;
         }
         let (mut scan, mut interactions) = (UserScan::new(reader, cipher, None), 0);
         while interactions < INTERACTIONS_MAX / group_count
@@ -174,8 +178,8 @@ impl DomainHistories {
                     items,
                     times,
                 });
-            } else if departed.is_some_and(|departed| departed.has_left(person)) {
-                found.left = found.left.saturating_add(1);
+            } else if let Some(departed) = departed {
+                found.gone.count_user(departed.weigh_user(person));
             }
         }
         Ok(found)
@@ -184,17 +188,16 @@ impl DomainHistories {
     /// Adds the users of another group.
     pub fn add_group(&mut self, other: Self) {
         self.kept.extend(other.kept);
-        self.left = self.left.saturating_add(other.left);
-        let ErasureCounts { trained_on, maybe_trained_on } = &mut self.erased;
-        *trained_on = trained_on.saturating_add(other.erased.trained_on);
-        *maybe_trained_on = maybe_trained_on.saturating_add(other.erased.maybe_trained_on);
+        let ErasureCounts { trained_on, maybe_trained_on } = &mut self.gone;
+        *trained_on = trained_on.saturating_add(other.gone.trained_on);
+        *maybe_trained_on = maybe_trained_on.saturating_add(other.gone.maybe_trained_on);
     }
 
     /// Returns the users, without those who must be missing beside the departed ones.
     #[must_use]
     pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
         if let Some(departed) = departed {
-            let others = departed.count_to_exclude(self.left, self.erased);
+            let others = departed.count_to_exclude(self.gone);
             exclude_random_users(&mut self.kept, &departed, others);
         }
         self.kept

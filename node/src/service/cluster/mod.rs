@@ -212,6 +212,7 @@ impl ClusterService {
         let domains = domains.collect();
         let mut warnings = view.ledger.list_warnings(self.context.now());
         warnings.extend(self.machine.config.tokens.list_warnings());
+        warnings.extend(self.machine.upkeep.describe_versions());
         let without_edge =
             view.domains.iter().filter(|(_, own)| own.edge_url.is_none() && view.domains.len() > 1);
         warnings.extend(without_edge.map(|(domain, _)| {

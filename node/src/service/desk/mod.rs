@@ -6,7 +6,7 @@
 mod cases;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction};
+use bailiwick_core::ids::Issuer;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::desk_server::Desk;
 use bailiwick_proto::validate::DeskQuery;
@@ -76,7 +76,7 @@ impl UserService {
         let (staff, request) = self.context.accept_for_method(method, request)?;
         let query = validate::validate_desk_request(&request)?;
         self.context.require_policy_lease()?;
-        if let Some(other) = self.find_other_domain(&query.home) {
+        if let Some(other) = self.users.find_other_domain(&query.home) {
             return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
         }
         if !staff.require_token()?.may_speak_for(&query.home) {
@@ -89,18 +89,11 @@ impl UserService {
         // A visitor's slice stands under the same key, and is not for this domain's staff.
         let user = self.users.locate_user(&subject).await?;
         self.users.ensure_fresh(&user).await?;
-        let stored = self.users.read_known(&user).ok().and_then(|known| known.facts);
-        if let Some(other) = stored.and_then(|facts| self.find_other_domain(&facts.home)) {
+        if let Some(other) = self.users.find_visitor_home(&user) {
             let words = format!("this user lives in domain {other}: ask its staff");
             return Err(Failure { field: Some("user".into()), ..refuse_home(words) });
         }
         Ok(DeskCall { staff, subject, query, request })
-    }
-
-    /// Returns the domain of a home, if that is another one of the cluster.
-    fn find_other_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
-        let domain = self.context.resolve_law(home, home).home.domain.clone();
-        domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
     }
 
     /// Returns the named user as a caller. Staff seldom know the issuer, so the one counts that has such a user.

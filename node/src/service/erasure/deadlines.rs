@@ -1,5 +1,6 @@
 //! Finds the erasures that near the deadline of their pack, and are not done.
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 
 use super::ErasureService;
@@ -11,16 +12,27 @@ const LEFT_SHARE_DIVISOR: i64 = 6;
 /// Only the user can make another domain confirm. So a slice stops counting this long after the deadline.
 const SLICE_ALERT_MS: i64 = 7 * DAY_MS;
 
+impl ErasureProgress {
+    fn waits_abroad(&self, now: UnixMillis) -> bool {
+        self.slices.iter().any(|(_, erased)| erased.is_none())
+            && now < self.due_at.plus_ms(SLICE_ALERT_MS)
+    }
+
+    /// Returns whether the erasure is near its deadline or past it, unless it is done with all up to `done_index`.
+    pub(crate) fn may_be_late(&self, done_index: Option<u64>, now: UnixMillis) -> bool {
+        self.due_at.0 - now.0 < (self.due_at.0 - self.asked_at.0) / LEFT_SHARE_DIVISOR
+            && (Some(self.log_index) > done_index || self.waits_abroad(now))
+    }
+}
+
 impl ErasureService {
-    /// Counts those of a group's erasures that are near their deadline or past it, and not done.
+    /// Counts those of a group's erasures that may be late, and are not done.
     pub(crate) async fn count_late(
         &self,
         shard: &UserShard,
         mut erasures: Vec<ErasureProgress>,
     ) -> usize {
         let now = self.context.now();
-        erasures
-            .retain(|it| it.due_at.0 - now.0 < (it.due_at.0 - it.asked_at.0) / LEFT_SHARE_DIVISOR);
         erasures.sort_by_key(|erasure| erasure.log_index);
         // Members finish erasures in the order of the log, so a bisection finds the first open one.
         let known_done = self.upkeep.done_indexes.lock().get(shard.group.id()).copied();
@@ -34,14 +46,11 @@ impl ErasureService {
         }
         // A member that is away for an hour must not reopen them.
         let last_done = done.checked_sub(1).and_then(|last| erasures.get(last));
+        let done_index = last_done.map(|it| it.log_index).max(known_done);
         self.upkeep
             .done_indexes
             .lock()
-            .extend(last_done.map(|it| (shard.group.id().clone(), it.log_index)));
-        let waits_abroad = |it: &&ErasureProgress| {
-            it.slices.iter().any(|(_, erased)| erased.is_none())
-                && now < it.due_at.plus_ms(SLICE_ALERT_MS)
-        };
-        erasures.len() - done + erasures.iter().take(done).filter(waits_abroad).count()
+            .extend(done_index.map(|index| (shard.group.id().clone(), index)));
+        erasures.len() - done + erasures.iter().take(done).filter(|it| it.waits_abroad(now)).count()
     }
 }

@@ -1,102 +1,229 @@
 //! The erasure of users that were merged: an account and its guests are one person.
 
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use std::collections::BTreeMap;
+
+use bailiwick_auth::VerifiedToken;
+use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::{LinkedErasure, Sealed, UserName};
+use futures::future::join_all;
+use prost::Message as _;
 
 use super::{ErasureReceiptId, ErasureService};
-
-use crate::service::UserAccess;
+use crate::crypto::{SealContext, UserKey};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::read::{MergedUsers, RowReader, read_erased_at, read_merged_users};
-use crate::users::{UserErasure, UserReadError};
+use crate::service::user::person::CONCURRENT_GUESTS;
+use crate::service::{UserAccess, UserShard};
+use crate::users::read::{has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure};
+use crate::users::{ErasureProgress, GUESTS_MAX, UserErasure};
+
+/// The erasure of one id, with the group that has its row.
+pub(super) struct LocatedErasure {
+    pub(super) shard: UserShard,
+    pub(super) receipt: [u8; 32],
+    pub(super) progress: ErasureProgress,
+}
+
+/// The outcome of erasing a person's other ids.
+#[derive(Default)]
+pub(super) struct LinkedErasures {
+    /// Those with slices, and the last one of each group. Members finish erasures in the order of the log.
+    pub(super) awaited: Vec<LinkedErasure>,
+    /// The domains with slices of a user that an earlier release has merged, without keeping its id.
+    pub(super) unreached: Vec<DomainId>,
+}
+
+fn name_context() -> SealContext {
+    SealContext::new(&GroupId::Control, "name", &[])
+}
 
 impl UserAccess {
-    /// Reads with whom a user was merged, as the group's leader has it. A user who can't be read can still be erased.
-    pub(in crate::service) async fn read_merged(
-        &self,
-        user: &LocalUser,
-    ) -> Result<MergedUsers, Failure> {
-        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let read = |rows: &RowReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
-            Err(error @ UserReadError::Store(_)) => Err(error),
-            read => Ok(read.unwrap_or_default()),
+    /// Seals the id of a token's user, for the user's row of links.
+    pub(in crate::service) fn seal_name(&self, token: &VerifiedToken) -> Result<Sealed, Failure> {
+        let name = UserName {
+            issuer: token.issuer.to_string(),
+            subject: token.user_subject().as_str().to_owned(),
+            home: token.home.to_string(),
         };
-        user.shard.group.read(read).await
+        let (key, entropy) = (self.shards.secret.name_key(), self.context.entropy.as_ref());
+        let sealed = key.seal_body(entropy, &name_context(), &name.encode_to_vec());
+        sealed.map_err(|error| Failure::new(error.kind(), error.to_string()))
     }
 }
 
 impl ErasureService {
+    /// Mints the token with which other domains find the slices of a merged user.
+    pub(super) fn mint_for_name(&self, erasure: &ErasureProgress) -> Option<String> {
+        let key = self.users.shards.secret.name_key();
+        let plain = key.open_body(&name_context(), erasure.name.as_ref()?).ok()?;
+        let UserName { issuer, subject, home } = UserName::decode(plain.as_slice()).ok()?;
+        let user = (&issuer.parse().ok()?, &subject.parse().ok()?, &home.parse().ok()?);
+        Some(self.context.mint_own_token(user, "person"))
+    }
+
     /// Returns the erasure of a user at a time, with the id of its receipt.
-    pub(super) fn prepare_erasure(
+    pub(super) async fn prepare_erasure(
         &self,
         user: &LocalUser,
         asked: UnixMillis,
         deadline_days: u32,
     ) -> Result<(ErasureReceiptId, UserErasure), Failure> {
         let derive_id = |asked| ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked));
-        let (id, erased_at) =
-            (derive_id(asked), read_erased_at(user.shard.group.reader(), &user.key)?);
+        // An erasure from another home has that home's id, so the last one that the user asked for stands in.
+        let find_earlier = |rows: &_| -> Result<_, Failure> {
+            let times = [read_last_erasure(rows, &user.key)?, read_erased_at(rows, &user.key)?];
+            for receipt in times.into_iter().flatten().map(|at| derive_id(at).hash()) {
+                if read_erasure(rows, &receipt)?.is_some() {
+                    return Ok(Some(receipt));
+                }
+            }
+            Ok(None)
+        };
+        let id = derive_id(asked);
         let erase = UserErasure {
             receipt_hash: id.hash(),
             holder_hash: id.holder_hash(&user.key),
             is_trainable: self.is_trainable(user)?,
-            is_move: false,
             deadline_days,
-            is_unknown: false,
-            earlier_receipt: erased_at.map(|at| derive_id(at).hash()),
+            earlier_receipt: user.shard.group.read(find_earlier).await?,
+            ..UserErasure::default()
         };
         Ok((id, erase))
     }
 
     /// Erases all who were merged with a user. The account comes last, so a second try still finds the rest. A move ends
-    /// only the user's guests, since no later erasure would find them. Returns the domains with slices of those users.
+    /// only the user's guests, since no later erasure would find them.
     pub(super) async fn erase_merged_users(
         &self,
         user: &LocalUser,
         erase: &UserErasure,
         asked: UnixMillis,
-    ) -> Result<Vec<DomainId>, Failure> {
-        let (mut account, MergedUsers { account: named, mut guests }) =
-            (user.key, self.users.read_merged(user).await?);
-        // A link counts only if both have it. One of them may have expired, and its id may be another person's by now.
-        if let Some(named) = named.filter(|_| !erase.is_move) {
-            let listed = self.users.read_merged(&self.users.locate_key(named).await?).await?.guests;
-            if listed.contains(&user.key) {
-                (account, guests) = (named, listed);
+    ) -> Result<LinkedErasures, Failure> {
+        // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
+        if self.users.read_known(user).is_ok_and(|known| asked < known.choices.asked_at) {
+            return Ok(LinkedErasures::default());
+        }
+        let links = self.users.read_merged(user).await?;
+        let named = links.account.filter(|_| !erase.is_move);
+        let (account, mut guests) =
+            self.users.find_account(user, named).await?.unwrap_or((user.clone(), links.guests));
+        guests.retain(|key| *key != user.key);
+        let mut erased = Vec::new();
+        for keys in guests.chunks(CONCURRENT_GUESTS) {
+            let calls = keys.iter().map(|key| self.erase_guest(*key, account.key, erase, asked));
+            for erasure in join_all(Vec::from_iter(calls)).await {
+                erased.extend(erasure?);
             }
         }
-        let mut slices = Vec::new();
-        for key in guests.into_iter().chain([account]).filter(|key| *key != user.key) {
-            let other = self.users.locate_key(key).await?;
-            if key == account || self.users.read_merged(&other).await?.account == Some(account) {
-                let (_, own) = self.prepare_erasure(&other, asked, erase.deadline_days)?;
-                self.erase_rows(&other, &own, asked).await?;
-                let erasure = other.shard.read_erasure(&own.receipt_hash).await?;
-                slices
-                    .extend(erasure.into_iter().flat_map(|it| it.slices).map(|(domain, _)| domain));
-            }
+        if account.key != user.key {
+            erased.extend(self.erase_other_id(&account, erase, asked).await?);
         }
-        Ok(slices)
+        Ok(summarize_erasures(erased))
+    }
+
+    /// A guest without rows is erased again. An earlier try may have broken off, and its slices must not be forgotten.
+    async fn erase_guest(
+        &self,
+        key: UserKey,
+        account: UserKey,
+        erase: &UserErasure,
+        asked: UnixMillis,
+    ) -> Result<Option<LocatedErasure>, Failure> {
+        let guest = self.users.locate_key(key).await?;
+        let (links, rows) = (self.users.read_merged(&guest).await?, guest.shard.group.reader());
+        let was_erased = has_traces(rows, &key)? && !has_rows(rows, &key)?;
+        let is_earlier = read_last_erasure(rows, &key)? <= Some(asked);
+        if links.account != Some(account) && !(was_erased && is_earlier) {
+            return Ok(None);
+        }
+        self.erase_other_id(&guest, erase, asked).await
+    }
+
+    async fn erase_other_id(
+        &self,
+        other: &LocalUser,
+        erase: &UserErasure,
+        asked: UnixMillis,
+    ) -> Result<Option<LocatedErasure>, Failure> {
+        let (_, own) = self.prepare_erasure(other, asked, erase.deadline_days).await?;
+        let own = UserErasure { is_move: erase.is_move, ..own };
+        self.erase_rows(other, &own, asked).await?;
+        let erasure = self.locate_erasure(other.shard.clone(), own.receipt_hash).await?;
+        erasure.iter().for_each(|erasure| self.queue_slice_erasures(erasure, None));
+        Ok(erasure)
+    }
+
+    pub(super) async fn locate_erasure(
+        &self,
+        shard: UserShard,
+        receipt: [u8; 32],
+    ) -> Result<Option<LocatedErasure>, Failure> {
+        let progress = shard.read_erasure(&receipt).await?;
+        Ok(progress.map(|progress| LocatedErasure { shard, receipt, progress }))
+    }
+
+    /// Reads the erasures of the person's other ids. One whose row has expired was done long ago.
+    pub(super) async fn list_linked(
+        &self,
+        erasure: &ErasureProgress,
+    ) -> Result<Vec<LocatedErasure>, Failure> {
+        let mut found = Vec::new();
+        for LinkedErasure { group, receipt } in &erasure.linked {
+            let shard = group.parse().ok().and_then(|id| self.users.shards.find(&id));
+            let (Some(shard), Ok(receipt)) = (shard, receipt.as_slice().try_into()) else {
+                continue;
+            };
+            shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
+            found.extend(self.locate_erasure(shard, receipt).await?);
+        }
+        Ok(found)
     }
 
     /// Erases a guest whose history has joined an account, also in the domains that it has visited.
     pub(in crate::service) async fn erase_merged_guest(
         &self,
-        caller: &VerifiedCaller,
-        guest: &LocalUser,
+        (caller, guest): (&VerifiedCaller, &LocalUser),
+        account: UserKey,
         asked: UnixMillis,
     ) -> Result<(), Failure> {
-        let erase = UserErasure { is_move: true, ..self.prepare_erasure(guest, asked, 0)?.1 };
+        let (_, erase) = self.prepare_erasure(guest, asked, 0).await?;
+        let erase = UserErasure { is_move: true, merged_into: Some(account), ..erase };
         self.erase_rows(guest, &erase, asked).await?;
-        if let Some(erasure) = guest.shard.read_erasure(&erase.receipt_hash).await? {
-            self.queue_slice_erasures(
-                guest.key,
-                erase.receipt_hash,
-                &erasure,
-                caller.token.as_ref(),
-            );
+        if let Some(erasure) = self.locate_erasure(guest.shard.clone(), erase.receipt_hash).await? {
+            self.queue_slice_erasures(&erasure, caller.token.as_ref());
         }
         Ok(())
     }
+
+    /// Erases the guest that a full account is about to forget. No later erasure or refusal would find it.
+    pub(in crate::service) async fn make_room_for_guest(
+        &self,
+        account: &LocalUser,
+        guest: UserKey,
+        asked: UnixMillis,
+    ) -> Result<(), Failure> {
+        let guests = self.users.read_merged(account).await?.guests;
+        let is_full = guests.len() >= GUESTS_MAX && !guests.contains(&guest);
+        let Some(oldest) = guests.first().filter(|_| is_full) else { return Ok(()) };
+        self.erase_guest(*oldest, account.key, &UserErasure::default(), asked).await.map(drop)
+    }
+}
+
+fn summarize_erasures(mut erased: Vec<LocatedErasure>) -> LinkedErasures {
+    erased.sort_by_key(|erasure| std::cmp::Reverse(erasure.progress.log_index));
+    let (mut summary, mut last_indexes) = (LinkedErasures::default(), BTreeMap::new());
+    for LocatedErasure { shard, receipt, progress } in erased {
+        let group = shard.group.id().to_string();
+        let is_last =
+            *last_indexes.entry(group.clone()).or_insert(progress.log_index) == progress.log_index;
+        if is_last || !progress.slices.is_empty() {
+            summary.awaited.push(LinkedErasure { group, receipt: receipt.into() });
+        }
+        if progress.name.is_none() {
+            let open = progress.slices.into_iter().filter(|(_, erased)| erased.is_none());
+            summary.unreached.extend(open.map(|(domain, _)| domain));
+        }
+    }
+    summary
 }

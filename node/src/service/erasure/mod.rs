@@ -26,6 +26,7 @@ use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
 use futures::future::join_all;
 
+use merged_users::{LinkedErasures, LocatedErasure};
 use prost::Message as _;
 use status::{KeptDays, is_member_done, stores_to_proto};
 
@@ -92,17 +93,17 @@ impl ErasureService {
             if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at.min(latest) };
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let law = self.context.resolve_law(caller.home(), &caller.location);
-        let (id, erase) =
-            self.prepare_erasure(&user, asked, law.policy.limits.get(LimitKind::ErasureDays))?;
-        let erase = UserErasure { is_unknown: !is_known, ..erase };
-        // Only the token of a merged user would open that user's slices.
-        let unreached = self.erase_merged_users(&user, &erase, asked).await?;
+        let deadline_days = law.policy.limits.get(LimitKind::ErasureDays);
+        let (id, erase) = self.prepare_erasure(&user, asked, deadline_days).await?;
+        let LinkedErasures { awaited, unreached } =
+            self.erase_merged_users(&user, &erase, asked).await?;
+        let erase = UserErasure { is_unknown: !is_known, linked: awaited, ..erase };
         let log_index = self.erase_rows(&user, &erase, asked).await?;
         let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
-        let (group, erasure) =
-            (user.shard.group.id(), user.shard.read_erasure(&erase.receipt_hash).await?);
+        let group = user.shard.group.id();
+        let erasure = self.locate_erasure(user.shard.clone(), erase.receipt_hash).await?;
         if let Some(erasure) = &erasure {
-            self.queue_slice_erasures(user.key, erase.receipt_hash, erasure, caller.token.as_ref());
+            self.queue_slice_erasures(erasure, caller.token.as_ref());
         }
         let not_asked =
             not_asked.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?;
@@ -111,7 +112,7 @@ impl ErasureService {
             not_asked: BTreeSet::from_iter(not_asked).into_iter().collect(),
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
-            found: erasure.and_then(|erasure| erasure.found),
+            found: erasure.and_then(|erasure| erasure.progress.found),
             ..v1::ErasureReceipt::default()
         };
         let signature = self.users.receipt_signer.sign_erasure(&receipt, self.context.now());
@@ -184,14 +185,18 @@ impl ErasureService {
         erasure.log_index = erasure
             .log_index
             .max(users::read::read_refused_index(user.shard.group.reader(), &user.key)?);
-        self.queue_slice_erasures(user.key, id.hash(), &erasure, caller.token.as_ref());
-        let slices = join_all(Vec::from_iter(
-            erasure.slices.iter().map(|slice| self.report_slice(id.hash(), slice)),
-        ));
-        let (members, slices) =
-            futures::join!(self.collect_member_erasures(&user.shard, &erasure), slices);
+        let linked = self.list_linked(&erasure).await?;
+        let own =
+            LocatedErasure { shard: user.shard.clone(), receipt: id.hash(), progress: erasure };
+        let (members, are_linked_done, slices) = futures::join!(
+            self.collect_member_erasures(&user.shard, &own.progress),
+            self.are_all_done(&linked),
+            self.report_slices((&own, caller.token.as_ref()), &linked),
+        );
         let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
-        let members_done = members.iter().all(|member| member.stores.iter().all(is_settled));
+        let members_done =
+            are_linked_done && members.iter().all(|member| member.stores.iter().all(is_settled));
+        let erasure = own.progress;
         let report = v1::Erasure {
             id: id.to_string(),
             asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
@@ -249,8 +254,8 @@ impl ErasureService {
     ) -> Vec<v1::MemberErasure> {
         let (context, now) = (&self.context, self.context.now());
         let days = KeptDays {
-            tombstone: count_trace_days(&context.policy, context.domain(), now),
-            decisions: context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now),
+            tombstone: count_trace_days(&context.policy, now),
+            decisions: context.policy.find_longest_days(LimitKind::LogDays, now),
         };
         let to_proto =
             |(node, role, answer): (NodeId, &str, Option<ErasureAnswer>)| v1::MemberErasure {
@@ -260,6 +265,11 @@ impl ErasureService {
                 stores: stores_to_proto(erasure, answer.as_ref(), &days),
             };
         self.ask_members(shard, erasure).await.into_iter().map(to_proto).collect()
+    }
+
+    async fn are_all_done(&self, erasures: &[LocatedErasure]) -> bool {
+        let checks = erasures.iter().map(|own| self.are_members_done(&own.shard, &own.progress));
+        join_all(Vec::from_iter(checks)).await.into_iter().all(|is_done| is_done)
     }
 
     async fn are_members_done(&self, shard: &UserShard, erasure: &ErasureProgress) -> bool {

@@ -7,20 +7,22 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
 use bailiwick_proto::v1;
+use futures::future::join_all;
 use parking_lot::Mutex;
 
-use crate::crypto::UserKey;
+use super::merged_users::LocatedErasure;
 use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
 use crate::service::user_controls::time_to_rfc3339;
 
-use crate::users::{ErasureProgress, UserErasure};
+use crate::users::UserErasure;
 
 /// The most erasures in the queue of this node. Any other erasure continues when its receipt is read.
 const PENDING_ERASURES_MAX: usize = 1024;
@@ -29,6 +31,8 @@ const ERASURE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The time that a report waits for the state of another domain's files.
 const FILES_TIMEOUT: Duration = Duration::from_millis(800);
+/// No domain forgets an erasure earlier. After this time, a missing row no longer tells of a restore.
+const REMEMBERED_MS_MIN: i64 = 180 * DAY_MS;
 
 fn parse_receipt_hash(hash: &[u8]) -> Result<[u8; 32], Failure> {
     hash.try_into().map_err(|_| Failure::invalid_field("receipt", "a receipt's hash has 32 bytes"))
@@ -38,7 +42,8 @@ fn parse_receipt_hash(hash: &[u8]) -> Result<[u8; 32], Failure> {
 #[derive(Clone)]
 struct PendingSliceErasure {
     token: String,
-    user: UserKey,
+    /// The group that has the erasure's row.
+    group: GroupId,
     asked: UnixMillis,
     domains: Vec<DomainId>,
     former_homes: Vec<DomainId>,
@@ -73,21 +78,29 @@ impl SliceErasureQueue {
 }
 
 impl ErasureService {
-    /// Queues an erasure for the domains that hold a slice and have not confirmed that they erased it.
-    pub(super) fn queue_slice_erasures(
+    /// Returns what other domains need for an erasure. Without the user's own token, that takes a stored name.
+    fn prepare_slices(
         &self,
-        user: UserKey,
-        receipt: [u8; 32],
-        erasure: &ErasureProgress,
+        erasure: &LocatedErasure,
         token: Option<&String>,
-    ) {
-        let pending = erasure.slices.iter().filter(|(_, erased)| erased.is_none());
-        let domains: Vec<DomainId> = pending.map(|(domain, _)| domain.clone()).collect();
-        if let (Some(token), false) = (token, domains.is_empty()) {
-            let (token, asked) = (token.clone(), erasure.asked_at);
-            let former_homes = erasure.former_homes.clone();
-            self.slice_erasures
-                .add(receipt, PendingSliceErasure { token, user, asked, domains, former_homes });
+    ) -> Option<PendingSliceErasure> {
+        let LocatedErasure { shard, progress, .. } = erasure;
+        let open = progress.slices.iter().filter(|(_, erased)| erased.is_none());
+        Some(PendingSliceErasure {
+            token: token.cloned().or_else(|| self.mint_for_name(progress))?,
+            group: shard.group.id().clone(),
+            asked: progress.asked_at,
+            domains: open.map(|(domain, _)| domain.clone()).collect(),
+            former_homes: progress.former_homes.clone(),
+        })
+    }
+
+    /// Queues an erasure for the domains that hold a slice and have not confirmed that they erased it.
+    pub(super) fn queue_slice_erasures(&self, erasure: &LocatedErasure, token: Option<&String>) {
+        if let Some(pending) =
+            self.prepare_slices(erasure, token).filter(|it| !it.domains.is_empty())
+        {
+            self.slice_erasures.add(erasure.receipt, pending);
         }
     }
 
@@ -111,45 +124,81 @@ impl ErasureService {
         }
     }
 
-    async fn erase_remote_slice(
+    /// Returns whether the domain had the user; `None` if it did not confirm the erasure.
+    async fn send_erasure(
         &self,
-        receipt: &[u8; 32],
-        pending: &PendingSliceErasure,
+        (receipt, pending): (&[u8; 32], &PendingSliceErasure),
         domain: &DomainId,
-    ) -> Result<(), Failure> {
+        within: Duration,
+    ) -> Option<bool> {
         let request = SliceErasureRequest {
             format: FORMAT,
             token: pending.token.clone(),
             receipt: receipt.to_vec(),
             asked_ms: pending.asked.0,
         };
-        let client = self.users.remote_domains.with_timeout(ERASURE_TIMEOUT);
-        let is_confirmed = match pending.former_homes.contains(domain) {
-            true => client.erase_former_home(domain, request, None).await.is_some(),
-            false => client.erase_slice(domain, &request).await,
-        };
-        if !is_confirmed {
-            return Err(Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"));
+        let client = self.users.remote_domains.with_timeout(within);
+        match pending.former_homes.contains(domain) {
+            true => client.erase_former_home(domain, request, None).await,
+            false => client.erase_slice(domain, &request).await.then_some(true),
         }
-        let (shard, now) = (&self.users.shards.shard_of(&pending.user), self.context.now());
+    }
+
+    async fn erase_remote_slice(
+        &self,
+        receipt: &[u8; 32],
+        pending: &PendingSliceErasure,
+        domain: &DomainId,
+    ) -> Result<(), Failure> {
+        let confirmed = self.send_erasure((receipt, pending), domain, ERASURE_TIMEOUT).await;
+        let shard = confirmed.and_then(|_| self.users.shards.find(&pending.group));
+        let shard = shard
+            .ok_or_else(|| Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"))?;
+        let now = self.context.now();
         let build = || Ok(shard.builder.record_slice_erasure(receipt, domain, now));
-        self.users.propose_with_retry(shard, build).await.map(|_| ())
+        self.users.propose_with_retry(&shard, build).await.map(|_| ())
+    }
+
+    /// Starts the open parts of a person's erasures again. Returns the least progress of each other domain.
+    pub(super) async fn report_slices(
+        &self,
+        own: (&LocatedErasure, Option<&String>),
+        linked: &[LocatedErasure],
+    ) -> Vec<v1::SliceErasure> {
+        let mut reports = Vec::new();
+        for (erasure, token) in std::iter::once(own).chain(linked.iter().map(|it| (it, None))) {
+            self.queue_slice_erasures(erasure, token);
+            for slice in &erasure.progress.slices {
+                reports.push(self.report_slice(erasure, token, slice));
+            }
+        }
+        let mut reports = join_all(reports).await;
+        reports.sort_by_key(|slice| (slice.domain.clone(), slice.done, slice.clean));
+        reports.dedup_by(|next, first| next.domain == first.domain);
+        reports
     }
 
     /// Returns the status of another domain's slice. A domain that does not answer proves nothing.
-    pub(super) async fn report_slice(
+    async fn report_slice(
         &self,
-        receipt: [u8; 32],
+        erasure: &LocatedErasure,
+        token: Option<&String>,
         (domain, erased_at): &(DomainId, Option<UnixMillis>),
     ) -> v1::SliceErasure {
-        let (client, request) = (
-            self.users.remote_domains.with_timeout(FILES_TIMEOUT),
-            SliceFilesRequest { receipt: receipt.into() },
-        );
+        let client = self.users.remote_domains.with_timeout(FILES_TIMEOUT);
+        let request = SliceFilesRequest { receipt: erasure.receipt.into() };
+        let mut erased_at = *erased_at;
         let pending = match erased_at {
             None => Some("that domain has yet to confirm it"),
-            Some(_) => match client.ask_domain(domain, RpcMethod::SliceFiles, &request).await {
-                Some(SliceFilesAnswer { is_clean: true }) => None,
+            Some(at) => match client.ask_domain(domain, RpcMethod::SliceFiles, &request).await {
+                Some(SliceFilesAnswer { is_clean: true, .. }) => None,
+                Some(SliceFilesAnswer { is_unknown: true, .. }) => {
+                    let is_old = at.plus_ms(REMEMBERED_MS_MIN) < self.context.now();
+                    let is_clean =
+                        is_old || self.repeat_erasure(erasure, token, domain).await == Some(false);
+                    erased_at = erased_at.filter(|_| is_clean);
+                    (!is_clean).then_some("that domain has lost the erasure, as after a restore")
+                }
                 Some(_) => {
                     Some("that domain's next daily rewrite, and the end of its older backups")
                 }
@@ -165,22 +214,35 @@ impl ErasureService {
         }
     }
 
-    /// Tells a user's home whether this domain's files are rid of the slice. Without a row, there was none.
+    /// Sends an erasure again that a domain has confirmed, and does not know. Returns whether it had the user.
+    async fn repeat_erasure(
+        &self,
+        erasure: &LocatedErasure,
+        token: Option<&String>,
+        domain: &DomainId,
+    ) -> Option<bool> {
+        let pending = self.prepare_slices(erasure, token)?;
+        self.send_erasure((&erasure.receipt, &pending), domain, FILES_TIMEOUT).await
+    }
+
+    /// Tells a user's home whether this domain's files are rid of the slice.
     pub(in crate::service) async fn check_slice_files(
         &self,
         request: &SliceFilesRequest,
     ) -> Result<SliceFilesAnswer, Failure> {
         let receipt = parse_receipt_hash(&request.receipt)?;
-        for shard in
-            &self.users.shards.list_confirmed(self.context.time_limits.read_timeout).await?
+        for shard in self.users.shards.list_confirmed(self.context.time_limits.read_timeout).await?
         {
-            if let Some(erasure) = shard.read_erasure(&receipt).await? {
+            if let Some(erasure) = self.locate_erasure(shard, receipt).await? {
+                let mut all = self.list_linked(&erasure.progress).await?;
+                all.push(erasure);
                 return Ok(SliceFilesAnswer {
-                    is_clean: self.are_members_done(shard, &erasure).await,
+                    is_clean: self.are_all_done(&all).await,
+                    is_unknown: false,
                 });
             }
         }
-        Ok(SliceFilesAnswer { is_clean: true })
+        Ok(SliceFilesAnswer { is_clean: false, is_unknown: true })
     }
 
     /// Erases this domain's slice of the token's user, on request of the user's home.
@@ -203,16 +265,13 @@ impl ErasureService {
         // No user reads a receipt here. Its row only records that the slice was erased.
         let erase = UserErasure {
             receipt_hash: parse_receipt_hash(&request.receipt)?,
-            holder_hash: [0; 32],
             is_trainable: self.is_trainable(user)?,
             is_move,
-            earlier_receipt: None,
-            deadline_days: 0,
-            is_unknown: false,
+            ..UserErasure::default()
         };
         let asked = UnixMillis(request.asked_ms);
-        self.erase_merged_users(user, &erase, asked).await?;
-        self.erase_rows(user, &erase, asked).await.map(|_| ())
+        let linked = self.erase_merged_users(user, &erase, asked).await?.awaited;
+        self.erase_rows(user, &UserErasure { linked, ..erase }, asked).await.map(|_| ())
     }
 }
 
@@ -223,7 +282,7 @@ mod tests {
     fn pending(token: &str, domains: &[&str]) -> PendingSliceErasure {
         PendingSliceErasure {
             token: token.to_owned(),
-            user: UserKey::from_bytes([1; 32]),
+            group: "users-eu-0".parse().unwrap(),
             asked: UnixMillis(5),
             former_homes: Vec::new(),
             domains: domains.iter().map(|domain| domain.parse().unwrap()).collect(),

@@ -95,7 +95,7 @@ const STORES: [UserDataStore; 11] = [
     },
     UserDataStore {
         name: "backups",
-        contents: "copies of the log and the snapshots, if the domain makes backups",
+        contents: "copies of the log and the snapshots, if the domain makes backups; not versions that a bucket keeps",
         waits_for: "the backups from before the erasure have yet to expire",
         is_erased: |member, _| member.backed_up_until_ms.is_none(),
         rule: ErasureRule::Deferred(|member, _| member.backed_up_until_ms.map(UnixMillis)),
@@ -116,7 +116,7 @@ const STORES: [UserDataStore; 11] = [
     },
     UserDataStore {
         name: "decisions",
-        contents: "the law of each decision, unlinked from the person; no item, no query",
+        contents: "the law of each decision; no item, no query. They are unlinked from the person, except those from before anything was stored: these keep a keyed hash",
         waits_for: "it is kept as proof of the decisions",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.decisions + 1),
@@ -182,6 +182,8 @@ mod tests {
             holder_hash: Vec::new(),
             found: None,
             found_earlier: false,
+            name: None,
+            linked: Vec::new(),
         }
     }
 

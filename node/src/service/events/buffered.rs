@@ -53,6 +53,7 @@ impl EventService {
             user_key: pending.key,
             received_at: self.clock_monitor.now()?,
             asked_at: pending.asked_at,
+            issued_by: pending.issued_by,
             request_facts: pending.facts,
             events: pending.events,
         };
@@ -109,6 +110,7 @@ impl EventService {
             events: batch.events,
             facts: batch.request_facts,
             asked_at: batch.asked_at,
+            issued_by: batch.issued_by,
             timeout: self.context.time_limits.events_timeout,
         };
         let (Ok(facts), Ok(())) =

@@ -6,7 +6,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Instruction;
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::store::{ChangeOrigin, EventRow};
 use bailiwick_raft::types::LogVersion;
 
 use super::store::add_outcome;
@@ -42,7 +42,8 @@ impl EventService {
         events: &[UserEvent],
         decision: &Decision,
     ) -> Result<CommandOutcome, Failure> {
-        let (pending, mut total) = (self.begin_at_home(caller).await?, Default::default());
+        let (mut pending, mut total) = (self.begin_at_home(caller).await?, Default::default());
+        pending.shard = pending.shard.with_origin(ChangeOrigin::Transfer);
         for part in events.chunks(limits::EVENTS_MAX) {
             let stored =
                 self.store_linked(&pending, part, CountingPolicy::from_decision(decision)).await;
@@ -60,6 +61,7 @@ impl EventService {
             events: Vec::new(),
             facts: caller.facts_at_home(self.context.anonymous_service),
             asked_at: caller.asked_at,
+            issued_by: caller.issued_by(),
             timeout: self.context.time_limits.write_timeout,
         })
     }

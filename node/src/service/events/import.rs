@@ -15,6 +15,7 @@ use bailiwick_core::policy::{
 };
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
 use bailiwick_proto::validate::{self, CheckedEvent};
@@ -184,6 +185,7 @@ impl ImportService {
                 report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
             }
             choices.consent = consent;
+            users.share_word(user).await?;
         }
         Ok(facts.map(|facts| (facts, choices)))
     }
@@ -202,7 +204,7 @@ impl ImportService {
                 leave_out_all(&failure.message, list_lines(), &mut report);
                 return Ok(report);
             }
-            found => found?,
+            found => found?.with_origin(ChangeOrigin::Import),
         };
         let Some((facts, choices)) = self.merge_rows(&user, &rows, &mut report).await? else {
             leave_out_all("the person has a home in another domain", list_lines(), &mut report);
@@ -233,8 +235,8 @@ impl ImportService {
         let asked_at =
             if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
         let events = self.events.to_user_events(events, now);
-        let pending =
-            PendingEvents { key, shard, events, facts, asked_at, timeout: COMMAND_TIMEOUT };
+        let (issued_by, timeout) = (None, COMMAND_TIMEOUT);
+        let pending = PendingEvents { key, shard, events, facts, asked_at, issued_by, timeout };
         pending.check_kinds()?;
         match self.events.store_as_decided(&pending, &decision).await {
             Ok(stored) => report_outcome(&stored, &decision, &lines, &mut report),

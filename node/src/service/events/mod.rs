@@ -20,7 +20,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, decide_with,
+    ApplicableLaw, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
+    decide_with,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -45,7 +46,9 @@ use crate::cluster::ClockMonitor;
 use crate::cluster::RaftGroup;
 use crate::crypto::UserKey;
 use crate::event_buffer::EventBuffer;
-use crate::users::{CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent};
+use crate::users::{
+    CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent, is_younger,
+};
 
 /// The events of one request that are not stored yet.
 struct PendingEvents {
@@ -55,6 +58,8 @@ struct PendingEvents {
     facts: StoredRequestFacts,
     /// The time when the router received the events.
     asked_at: UnixMillis,
+    /// The time by which their token was issued, if it says so.
+    issued_by: Option<UnixMillis>,
     /// The time in which the group must take each command.
     timeout: Duration,
 }
@@ -162,6 +167,7 @@ impl EventService {
             events: self.to_user_events(batch.events, now),
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
+            issued_by: caller.issued_by(),
             timeout: self.context.time_limits.events_timeout,
         };
         pending.check_kinds()?;
@@ -195,17 +201,25 @@ impl EventService {
         }
     }
 
-    /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age.
+    /// Returns the facts with the age and the opt-out signal that hold, if the token is late or knows no age. At home
+    /// the switch is off for a token from before an erasure. Abroad the receipt says so.
     fn add_stored_facts(
         &self,
         pending: &PendingEvents,
-        facts: RequestFacts,
+        mut facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
         let known = self.users.read_known(&pending.user())?;
         let merged = known.merge(UserClaim::Token(&pending.facts))?.facts;
-        let StoredRequestFacts { age_band, age_assurance, gpc, .. } =
-            *merged.as_ref().unwrap_or(&pending.facts);
-        Ok(RequestFacts { age_band, age_assurance, gpc, ..facts })
+        let held = merged.as_ref().unwrap_or(&pending.facts);
+        if !is_younger(facts.age_band, held.age_band) {
+            (facts.age_band, facts.age_assurance) = (held.age_band, held.age_assurance);
+        }
+        if self.users.find_other_domain(&pending.facts.home).is_none()
+            && known.toggle_for_events(pending.issued_by) == PersonalizationToggle::Off
+        {
+            facts.toggle = PersonalizationToggle::Off;
+        }
+        Ok(RequestFacts { gpc: held.gpc, ..facts })
     }
 
     /// Reads the user's choices again as the group's leader has them; `None` if it can't confirm them.

@@ -89,6 +89,10 @@ impl EventService {
                 _ => {}
             }
         }
+        if !linked.is_empty() {
+            let user = pending.user();
+            finish_in_time(pending, self.users.share_age(&user, &pending.facts)).await?;
+        }
         stored.linked = self.store_linked(pending, &linked, counting).await?;
         if !instructions.is_empty() {
             let is_upgraded = pending.shard.group.require_log_version(LogVersion::THIRD).is_ok();
@@ -103,11 +107,7 @@ impl EventService {
         if linked.is_empty() && decision.home_domain.as_ref() == Some(here) {
             let (user, is_stored) = (pending.user(), stored.linked.0.accepted > 0);
             let noted = self.users.note_facts(&user, (&pending.facts, pending.asked_at), is_stored);
-            match timeout(pending.timeout, noted).await {
-                Ok(Ok(())) => {}
-                Ok(Err(failure)) if failure.kind == ErrorKind::Broken => return Err(failure.into()),
-                _ => return Err(RecordError::NoQuorum),
-            }
+            finish_in_time(pending, noted).await?;
         }
         stored.counted = self.store_aggregate(pending, &counted, counting).await?;
         Ok(stored)
@@ -252,6 +252,18 @@ impl EventService {
             }
             Err(error) => Err(Failure::from(error).into()),
         }
+    }
+}
+
+/// Runs a write that the events depend on. If it fails, they may wait in the buffer.
+async fn finish_in_time(
+    pending: &PendingEvents,
+    write: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), RecordError> {
+    match timeout(pending.timeout, write).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(failure)) if failure.kind == ErrorKind::Broken => Err(failure.into()),
+        _ => Err(RecordError::NoQuorum),
     }
 }
 

@@ -59,7 +59,7 @@ impl EventService {
                 label: ListLabel::decode(label.as_slice()).ok(),
                 counts: TallyKind::List.to_counts(lists).into(),
                 people: people.into_iter().collect(),
-                mark: Vec::new(),
+                ..TallyChange::default()
             }));
         for part in changes.chunks(limits::EVENTS_MAX) {
             if let Err(failure) = self.propose_tallies(0, part).await {
@@ -122,13 +122,27 @@ impl EventService {
         faulty: &[v1::EventError],
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
         let (mut by_group, mut errors) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut marks_by_list = BTreeMap::<_, BTreeSet<_>>::new();
         for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
         {
             let path = format!("events[{at}].");
             if faulty.iter().any(|fault| fault.field.starts_with(&path)) {
                 continue;
             }
-            match self.read_reaction(event) {
+            // The group counts across requests. This keeps a flood in one request out of its log.
+            let mut check_room = |reaction: Option<(usize, TallyChange)>| {
+                let Some((_, change)) = &reaction else { return Ok(None) };
+                let marks = marks_by_list.entry(change.list_mark.clone()).or_default();
+                marks.insert(change.mark.clone());
+                match change.label.as_ref().and_then(|label| label.items) {
+                    Some(items) if marks.len() > items as usize => {
+                        marks.remove(&change.mark);
+                        Err(("log_id", "is of a list with fewer items than have reactions"))
+                    }
+                    _ => Ok(reaction),
+                }
+            };
+            match self.read_reaction(event).and_then(&mut check_room) {
                 Ok(Some((group, change))) => by_group.entry(group).or_default().push(change),
                 Ok(None) => {}
                 Err((field, problem)) => errors.push(v1::EventError {
@@ -171,9 +185,12 @@ impl EventService {
             .filter(|item| catalog.find_row(item).is_some())
             .ok_or(("item", "is not in the catalog"))?;
         let group = usize::from(id[0]) % self.users.shards.parts.len();
-        let mark = [&id, &[kind as u8][..], item.as_str().as_bytes()].concat();
-        let counts = kind.to_counts(1).into();
-        Ok((!label.is_uncounted)
-            .then(|| (group, TallyChange { label: Some(label), counts, people: Vec::new(), mark })))
+        let list_mark = [&id, &[kind as u8][..]].concat();
+        let mark = [&list_mark, item.as_str().as_bytes()].concat();
+        let (counts, people) = (kind.to_counts(1).into(), Vec::new());
+        Ok((!label.is_uncounted).then_some((
+            group,
+            TallyChange { label: Some(label), counts, people, mark, list_mark },
+        )))
     }
 }

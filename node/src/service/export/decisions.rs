@@ -25,6 +25,8 @@ use crate::control::ControlState;
 use crate::crypto::UserKey;
 use crate::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
 use crate::service::UserAccess;
+use crate::service::user::access::LocalUser;
+use crate::service::user::person::CONCURRENT_GUESTS;
 use crate::service::user_controls::time_to_rfc3339;
 use crate::users::read::{read_decision_subjects, read_unlinked_at};
 
@@ -47,13 +49,14 @@ impl DecisionFinder {
     pub(super) async fn add_decisions(
         &self,
         token: &VerifiedToken,
-        user: &UserKey,
+        (user, guests): (&UserKey, &[LocalUser]),
         before: Option<UnixMillis>,
         export: &mut v1::ExportResponse,
     ) -> Result<(), Failure> {
         let search = DecisionSearch {
             row_key: user.as_bytes().to_vec(),
             before_ms: before.map_or(i64::MAX, |at| at.0),
+            guests: guests.iter().map(|guest| guest.key.as_bytes().to_vec()).collect(),
         };
         let mut nodes = self.users.remote_domains.domain_nodes(self.users.context.domain());
         nodes.sort();
@@ -100,8 +103,7 @@ impl DecisionFinder {
     /// Returns the names of former members whose logs no node has, unless these would have expired by now.
     fn list_lost_logs(&self, searched: &BTreeSet<u64>) -> Vec<String> {
         let (context, ledger) = (&self.users.context, Arc::clone(&self.control.view().ledger));
-        let days =
-            context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, context.now());
+        let days = context.policy.find_longest_days(LimitKind::LogDays, context.now());
         let retired = ledger.list_retired_since(context.now().plus_ms(-i64::from(days) * DAY_MS));
         let lost =
             retired.filter(|(id, node)| node.domain == *context.domain() && !searched.contains(id));
@@ -128,17 +130,29 @@ impl DecisionFinder {
         Ok(RpcReply::Pinned(Pinned::new(self.users.context.domain().clone(), found.into())))
     }
 
-    async fn search_own_log(&self, search: DecisionSearch) -> Result<FoundDecisions, Failure> {
-        let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
-        self.users.context.decision_log.wait_for_queue().await;
-        let user = search.row_key.as_slice().try_into().map(UserKey::from_bytes);
+    /// Returns the names under which the log may know a user.
+    async fn list_subjects(&self, row_key: &[u8]) -> Result<[Vec<u8>; 3], Failure> {
+        let user = row_key.try_into().map(UserKey::from_bytes);
         let user = user.map_err(|_| Failure::invalid_field("row_key", "a row key has 32 bytes"))?;
         let shard = self.users.shards.shard_of(&user);
         // The user may have got a key a moment ago. Without a quorum, this replica's rows must do.
         let _ = shard.group.read_barrier(self.users.context.time_limits.read_timeout).await;
         let names =
             shard.group.read(|rows| read_decision_subjects(rows, &shard.cipher, &user)).await?;
-        let subjects = [names.current.into(), names.unstored.into(), search.row_key];
+        Ok([names.current.into(), names.unstored.into(), row_key.into()])
+    }
+
+    async fn search_own_log(&self, search: DecisionSearch) -> Result<FoundDecisions, Failure> {
+        let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
+        self.users.context.decision_log.wait_for_queue().await;
+        let (mut subjects, keys) = (Vec::new(), [search.guests, vec![search.row_key]].concat());
+        for keys in keys.chunks(CONCURRENT_GUESTS) {
+            for names in
+                join_all(Vec::from_iter(keys.iter().map(|key| self.list_subjects(key)))).await
+            {
+                subjects.extend(names?);
+            }
+        }
         let scan = move || {
             find_decisions(&dir, (&subjects, search.before_ms), || Instant::now() < deadline)
         };

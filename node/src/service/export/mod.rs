@@ -1,6 +1,7 @@
 //! The export of a user's data. The first page has everything but the later events.
 
 mod decisions;
+mod guests;
 mod handover;
 mod scan_queue;
 mod sealing;
@@ -35,24 +36,32 @@ impl UserService {
         request: &v1::ExportRequest,
     ) -> Result<v1::ExportResponse, Failure> {
         let (shard, before) = (&user.shard, validate::parse_decisions_before(request)?);
-        let after = parse_page(request.page())?;
+        let start = PageStart::parse(request.page())?;
         if shard.group.read_barrier(self.context.time_limits.read_timeout).await.is_err() {
             self.users.ensure_fresh(user).await?;
         }
+        let guests = self.users.list_guests(user).await?;
         // The size of an event is estimated, at less than three times the truth.
         let bytes_max = if request.page.is_some() { PAGE_BYTES_MAX } else { 3 * MESSAGE_BYTES_MAX };
-        let page = self
-            .scan_events(user, move |events| events.read_by_time(after.as_ref(), bytes_max))
-            .await?;
-        let mut export = self.context.open_local(&page).map(|page| v1::ExportResponse {
-            events: page.events.iter().map(event_to_proto).collect(),
-            next_page: page.next.as_ref().map(|(at, id)| format!("{at}:{id}")),
-            ..v1::ExportResponse::default()
-        })?;
-        drop(page);
+        let owner = start.guest.map_or(Some(user), |number| guests.get(number));
+        let Some(owner) = owner else { return Ok(v1::ExportResponse::default()) };
+        let (events, after) = self.read_event_page(owner, start.after, bytes_max).await?;
+        let guest_events = match start.guest {
+            Some(_) => None,
+            None => self.read_guest_events(&guests).await?,
+        };
+        let next_guest = start.guest.map_or(0, |number| number + 1);
+        let next = match after {
+            Some(after) => Some(PageStart { guest: start.guest, after: Some(after) }),
+            None => (guest_events.is_none() && next_guest < guests.len())
+                .then_some(PageStart { guest: Some(next_guest), after: None }),
+        };
+        let next_page = next.as_ref().map(PageStart::to_text);
+        let mut export = v1::ExportResponse { events, next_page, ..Default::default() };
         if !request.page().is_empty() {
             return Ok(export);
         }
+        export.guests = self.export_guests(&guests, guest_events.unwrap_or_default())?;
         let record = shard.read_user(&user.key)?;
         let record = self.context.open_local(&record)?;
         export.consent = Some(self.consent_to_proto(caller, user, &record.consent, None));
@@ -61,9 +70,8 @@ impl UserService {
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
         export.profile = profile_to_proto(&record.profile);
         export.facts = record.facts.as_ref().map(facts_to_proto);
-        self.decisions
-            .add_decisions(caller.require_token()?, &user.key, before, &mut export)
-            .await?;
+        let (token, ids) = (caller.require_token()?, (&user.key, guests.as_slice()));
+        self.decisions.add_decisions(token, ids, before, &mut export).await?;
         let reader = shard.group.reader();
         export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
         let complaints =
@@ -79,6 +87,20 @@ impl UserService {
         Ok(export)
     }
 
+    /// Reads a user's next events by time. Also returns the position of the last one, if more follow.
+    async fn read_event_page(
+        &self,
+        user: &LocalUser,
+        after: Option<TimePosition>,
+        bytes_max: usize,
+    ) -> Result<(Vec<v1::Event>, Option<TimePosition>), Failure> {
+        let page = self
+            .scan_events(user, move |events| events.read_by_time(after.as_ref(), bytes_max))
+            .await?;
+        let page = self.context.open_local(&page)?;
+        Ok((page.events.iter().map(event_to_proto).collect(), page.next.clone()))
+    }
+
     /// Returns whether the domain has rows or decisions of a user.
     pub(super) async fn is_known(
         &self,
@@ -90,7 +112,9 @@ impl UserService {
             return Ok(true);
         }
         let mut export = v1::ExportResponse::default();
-        self.decisions.add_decisions(caller.require_token()?, &user.key, None, &mut export).await?;
+        self.decisions
+            .add_decisions(caller.require_token()?, (&user.key, &[]), None, &mut export)
+            .await?;
         Ok(!export.decisions.is_empty())
     }
 
@@ -108,14 +132,32 @@ impl UserService {
     }
 }
 
-fn parse_page(page: &str) -> Result<Option<TimePosition>, Failure> {
-    match page.split_once(':').map(|(at, id)| (at.parse(), id)) {
-        Some((Ok(at), id)) => Ok(Some((at, id.to_owned()))),
-        _ if page.is_empty() => Ok(None),
-        _ => Err(Failure::invalid_field(
-            "page",
-            "page must be empty, or the `next_page` of an answer",
-        )),
+/// The start of a page of events. As text it is `<time>:<id>`, and `<guest>/` before it for a guest's events.
+#[derive(Debug, PartialEq)]
+struct PageStart {
+    guest: Option<usize>,
+    after: Option<TimePosition>,
+}
+
+impl PageStart {
+    fn parse(page: &str) -> Result<Self, Failure> {
+        let numbered =
+            page.split_once('/').and_then(|(guest, rest)| Some((guest.parse().ok()?, rest)));
+        let (guest, position) = numbered.map_or((None, page), |(guest, rest)| (Some(guest), rest));
+        match position.split_once(':').map(|(at, id)| (at.parse(), id)) {
+            Some((Ok(at), id)) => Ok(Self { guest, after: Some((at, id.to_owned())) }),
+            _ if position.is_empty() => Ok(Self { guest, after: None }),
+            _ => Err(Failure::invalid_field(
+                "page",
+                "page must be empty, or the `next_page` of an answer",
+            )),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        let guest = self.guest.map(|number| format!("{number}/"));
+        let after = self.after.as_ref().map(|(at, id)| format!("{at}:{id}"));
+        guest.into_iter().chain(after).collect()
     }
 }
 
@@ -162,5 +204,20 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
             .undo
             .as_ref()
             .and_then(|target| Some(target.event.as_ref()?.as_str().to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_id_with_a_slash_names_no_guest() {
+        for guest in [None, Some(3)] {
+            for after in [None, Some((17, "4/2:1".to_owned()))] {
+                let start = PageStart { guest, after };
+                assert_eq!(PageStart::parse(&start.to_text()), Ok(start));
+            }
+        }
     }
 }

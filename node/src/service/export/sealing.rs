@@ -37,7 +37,7 @@ impl DecisionFinder {
 
     pub(in crate::service) fn find_expiry(&self) -> LogExpiry {
         let (context, now) = (&self.users.context, self.users.context.now());
-        let days = context.policy.find_longest_limit(context.domain(), LimitKind::LogDays, now);
+        let days = context.policy.find_longest_days(LimitKind::LogDays, now);
         LogExpiry { now, log_days_max: days }
     }
 

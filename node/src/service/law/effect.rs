@@ -1,4 +1,5 @@
-//! The effect of a draft: on the worked cases, and on the decisions that all nodes of the domain have logged.
+//! The effect of a draft: on the worked cases, on the decisions that all nodes of the domain have logged, and on its
+//! stored data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,9 +44,12 @@ impl LawService {
         let nodes = Vec::from_iter(
             ledger.nodes().keys().filter(|node| node.domain == *self.context.domain()),
         );
-        let parts =
-            join_all(Vec::from_iter(nodes.iter().map(|node| self.fetch_replay(node, &request))))
-                .await;
+        let replays = Vec::from_iter(nodes.iter().map(|node| self.fetch_replay(node, &request)));
+        let day = effect.as_of.parse().unwrap_or(self.today());
+        let times = ledger.retention_with_draft(self.context.domain(), &request.draft)?;
+        let counting = timeout(CALL_TIMEOUT, self.upkeep.estimate_due(Some((times.into(), day))));
+        let (parts, expiring) = futures::join!(join_all(replays), counting);
+        effect.expiring = expiring.ok().and_then(Result::ok);
         let mut counts = ChangeCounts::default();
         for (node, part) in nodes.into_iter().zip(parts) {
             let Some(part) = part else {

@@ -25,6 +25,7 @@ use tonic::{Request, Response};
 pub(crate) use self::rollout::LawRollout;
 use super::ServiceContext;
 use super::grpc::RpcResult;
+use crate::upkeep::Upkeep;
 
 /// The time limit for asking the control group's leader, which may be far away.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,6 +34,8 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct LawService {
     context: Arc<ServiceContext>,
     pub(crate) rollout: Arc<LawRollout>,
+    /// Counts what a draft would delete.
+    upkeep: Arc<Upkeep>,
     decisions_dir: PathBuf,
     offload: BlockingExecutor,
     /// One replay at a time reads the decision log.
@@ -115,11 +118,12 @@ impl Law for LawService {
 impl LawService {
     pub(crate) fn new(
         rollout: Arc<LawRollout>,
+        upkeep: Arc<Upkeep>,
         decisions_dir: PathBuf,
         offload: BlockingExecutor,
     ) -> Self {
         let (context, replay_permit) = (Arc::clone(&rollout.context), Arc::new(Semaphore::new(1)));
-        Self { context, rollout, decisions_dir, offload, replay_permit }
+        Self { context, rollout, upkeep, decisions_dir, offload, replay_permit }
     }
 
     fn today(&self) -> Date {

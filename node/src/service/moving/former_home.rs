@@ -1,22 +1,29 @@
 //! The part of a former home in a move: it hands over, and then erases. It writes nothing about a user that it lacks.
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::DomainId;
+use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::{RpcReply, VerifiedPeer};
 use bailiwick_proto::export::MovingHistory;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
-    FormerErasureAnswer, FormerErasureRequest, Handover, HandoverRequest, HistoryPage, Instruction,
+    ChildAge, FormerErasureAnswer, FormerErasureRequest, Handover, HandoverRequest, HistoryPage,
+    Instruction,
 };
+use bailiwick_proto::v1;
+use bailiwick_raft::types::LogVersion;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
 use crate::blobs::sha256_of;
 use crate::service::UserService;
+use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::{BlockedItem, ConsentState, DeclaredInterests, UserClaim, UserRecord, read};
+use crate::users::{
+    BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
+    UserRecord, read,
+};
 
 /// A user whose home this domain was.
 struct FormerUser {
@@ -26,6 +33,37 @@ struct FormerUser {
 }
 
 impl UserService {
+    /// Lets the server keys of the user's new home fetch and erase the rows here. A key alone proves nothing about a
+    /// user of another domain.
+    pub(super) async fn release_user(
+        &self,
+        caller: &VerifiedCaller,
+        to: &Jurisdiction,
+    ) -> Result<v1::MoveResponse, Failure> {
+        let user = self.users.require_stored_user(caller).await?;
+        let words =
+            "to is in no other domain of the cluster; within a domain, just name the new home";
+        let new_home =
+            self.users.find_other_domain(to).ok_or_else(|| Failure::invalid_field("to", words))?;
+        user.shard.group.require_log_version(LogVersion::THIRTEENTH)?;
+        self.record_new_home(&user, &new_home).await?;
+        self.users.note_token_of_change(caller, &user).await;
+        let consent =
+            self.consent_to_proto(caller, &user, &self.users.read_known(&user)?.choices, None);
+        Ok(v1::MoveResponse { consent: Some(consent), ..v1::MoveResponse::default() })
+    }
+
+    async fn record_new_home(&self, user: &LocalUser, domain: &DomainId) -> Result<(), Failure> {
+        let LocalUser { key, shard } = user;
+        let build =
+            || shard.builder.record_new_home(shard.group.reader(), key, domain, self.context.now());
+        let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+        Ok(shard
+            .group
+            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
+            .await?)
+    }
+
     pub(in crate::service) async fn hand_over(
         &self,
         from: &VerifiedPeer,
@@ -35,6 +73,10 @@ impl UserService {
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
             let now = self.context.now();
             self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
+            self.users.share_word(&user).await?;
+            if user.shard.group.require_log_version(LogVersion::THIRTEENTH).is_ok() {
+                self.record_new_home(&user, from.domain()).await?;
+            }
         }
         Ok(RpcReply::exported(&self.build_handover(&user, from.domain()).await?))
     }
@@ -78,7 +120,10 @@ impl UserService {
     ) -> Result<RpcReply, Failure> {
         let erasure = request.erasure.unwrap_or_default();
         let user = self.users.locate_for_home(from, &erasure.token).await?;
-        let had_user = self.read_newest_record(&user).await?.is_some();
+        // After an earlier erasure or a move, the files may still hold the user.
+        let had_user = self.read_newest_record(&user).await?.is_some()
+            || request.fingerprint.is_none()
+                && read::has_traces(user.shard.group.reader(), &user.key)?;
         if had_user {
             if let Some(seen) = &request.fingerprint
                 && *seen != self.build_handover(&user, from.domain()).await?.fingerprint
@@ -127,10 +172,30 @@ impl UserService {
             slices: record.slices.iter().map(DomainId::to_string).collect(),
             has_history: signals > 0 || record.interests != DeclaredInterests::default(),
             is_in_reach: reach.contains(new_home),
+            has_guest_history: self.has_guest_history(user).await?,
+            ..Handover::default()
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
         let fingerprint = hash(&[&signals.to_le_bytes(), &handover.encode_to_vec(), &interests]);
-        Ok(Handover { fingerprint: fingerprint.to_vec(), ..handover })
+        let child = record.facts.filter(StoredRequestFacts::is_minor).map(|facts| ChildAge {
+            band: facts.age_band.to_string(),
+            assurance: facts.age_assurance.to_string(),
+            stated_ms: facts.stated_at.0,
+        });
+        let is_account = self.users.read_known(user)?.is_account()
+            || !self.users.read_merged(user).await?.guests.is_empty();
+        Ok(Handover { fingerprint: fingerprint.to_vec(), child, is_account, ..handover })
+    }
+
+    async fn has_guest_history(&self, account: &LocalUser) -> Result<bool, Failure> {
+        for guest in self.users.list_guests(account).await? {
+            let record = guest.shard.read_user(&guest.key)?;
+            let UserRecord { profile, interests, .. } = self.context.open_local(&record)?;
+            if *profile != UserProfile::default() || *interests != DeclaredInterests::default() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns `None` for an unknown user, and for a visitor's slice, which stays where it is.
@@ -139,7 +204,8 @@ impl UserService {
         let facts = record.facts.as_ref();
         let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));
         // Only a home stores these.
-        let has_choices = record.consent != ConsentState::default()
+        let has_choices = ConsentState { left_at: None, ..record.consent.clone() }
+            != ConsentState::default()
             || record.interests != DeclaredInterests::default();
         let here = self.context.domain();
         let is_here = |rules: &JurisdictionRules| rules.domain.as_ref() == Some(here);

@@ -136,7 +136,10 @@ impl UserMove<'_> {
         decision: &Decision,
         moved: &mut MovedHistory,
     ) -> Result<Vec<UserEvent>, Failure> {
-        let days = i64::from(decision.policy.limits.get(LimitKind::EventsDays));
+        // The source is erased afterwards, so a shorter time counts only once it may delete.
+        let (context, kind) = (&self.service.context, LimitKind::EventsDays);
+        let confirmed = context.policy.find_days(self.caller.home(), kind, context.now());
+        let days = i64::from(confirmed.unwrap_or(decision.policy.limits.get(kind)));
         let (shard, oldest) =
             (&self.user.shard, self.service.context.now().plus_ms(-days * DAY_MS));
         let stored = EventReader::open(rows, &shard.cipher, &self.user.key)?;

@@ -1,7 +1,8 @@
 //! A guest's history joins an account. It is a move within one domain: refusals first, then blocks, then the history,
 //! and last the guest is erased. Each step can be repeated.
 //!
-//! Both keep a row that names the other, so that an erasure reaches what the guest still has or gets later.
+//! Both keep a row that names the other, so that a refusal, an age, an export and an erasure reach what the guest still has
+//! or gets later.
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
@@ -12,20 +13,25 @@ use bailiwick_proto::peer::Handover;
 use bailiwick_proto::store::MergedRow;
 use bailiwick_proto::v1;
 use bailiwick_raft::types::LogVersion;
+use futures::FutureExt as _;
 
 use super::history::{HistorySource, MovedHistory};
 use super::{UserMove, mark_half_done};
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::{
-    AnswerMeaning, CommandTime, ConsentPatch, ConsentState, StoredRequestFacts, UserAnswer,
-    UserClaim,
-};
+use crate::users::read::read_last_erasure;
+use crate::users::{CommandTime, StoredRequestFacts, UserClaim};
 
 const KEPT: &str = "the law or a choice of one of the two keeps the history out; it stays with the guest, until both allow it and are merged again";
 const DROPPED: &str =
     "the law or a choice of one of the two keeps a part of the history out; that part is erased";
+const SLICES_DROPPED: &str =
+    "the guest's events in other domains can't come along; they are erased";
+const MERGED_ELSEWHERE: &str =
+    "it was merged with another user; give the device a new guest after each login";
+/// A merge that is sent twice at once may find its guest erased by the other.
+const ATTEMPTS_MAX: usize = 3;
 
 /// One of the two users of a merge.
 struct MergeParty<'a> {
@@ -33,6 +39,7 @@ struct MergeParty<'a> {
     user: LocalUser,
     /// The token's facts, with the age that holds.
     facts: StoredRequestFacts,
+    is_account: bool,
 }
 
 fn refuse_guest(kind: ErrorKind, problem: &str) -> Failure {
@@ -42,30 +49,22 @@ fn refuse_guest(kind: ErrorKind, problem: &str) -> Failure {
     }
 }
 
-/// Returns the refusals of `other` that `own` lacks. After a first merge, a later answer of `own` holds.
-fn take_refusals(
-    own: &ConsentState,
-    other: &ConsentState,
-    was_merged: bool,
-    asked_at: UnixMillis,
-) -> Option<ConsentPatch> {
-    fn take<T: UserAnswer>(own: T, other: T, is_current: bool) -> Option<T> {
-        let refuses = |answer: T| answer.meaning() == AnswerMeaning::Refuses;
-        (is_current && refuses(other) && !refuses(own)).then_some(other)
-    }
-    let is_current = |at: usize| !was_merged || other.answered_at.get(at) > own.answered_at.get(at);
-    let patch = ConsentPatch {
-        consent: take(own.consent, other.consent, is_current(0)),
-        sensitive: take(own.sensitive, other.sensitive, is_current(1)),
-        toggle: take(own.toggle, other.toggle, is_current(2)),
-        ..ConsentPatch::default()
-    };
-    (patch != ConsentPatch::default())
-        .then_some(ConsentPatch { asked_at: asked_at.max(own.asked_at), ..patch })
-}
-
 impl UserService {
     pub(in crate::service) async fn merge_guest(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::MergeRequest,
+    ) -> Result<v1::MergeResponse, Failure> {
+        for _ in 1..ATTEMPTS_MAX {
+            match self.try_merge(caller, request).boxed().await {
+                Err(failure) if failure.kind == ErrorKind::Stale => {}
+                merged => return merged,
+            }
+        }
+        self.try_merge(caller, request).boxed().await
+    }
+
+    async fn try_merge(
         &self,
         caller: &VerifiedCaller,
         request: &v1::MergeRequest,
@@ -111,6 +110,7 @@ impl UserService {
             caller,
             user,
             facts: known.merge(UserClaim::Token(&stated))?.facts.unwrap_or(stated),
+            is_account: known.is_account(),
         })
     }
 
@@ -142,7 +142,9 @@ impl UserService {
             || other.account.is_some_and(|key| key != account.user.key)
         {
             // Otherwise the erasure of one account would reach another through a shared device.
-            "it was merged with another user; give the device a new guest after each login"
+            MERGED_ELSEWHERE
+        } else if guest.is_account && other.account.is_none() {
+            "it is that of an account, with imported rows or guests of its own; send the token from before the login"
         } else {
             return Ok(other.account.is_some());
         };
@@ -156,41 +158,90 @@ impl UserService {
         was_merged: bool,
     ) -> Result<v1::MergeResponse, Failure> {
         let asked_at = account.caller.asked_at;
-        for (to, from) in [(account, guest), (guest, account)] {
-            let refusing = self.users.read_known(&from.user)?.choices;
-            self.store_refusals(&to.user, &refusing, was_merged, asked_at).await?;
+        let guest_time = self.choose_guest_time(guest, asked_at)?;
+        if !was_merged {
+            let (known, joined_at) =
+                (self.users.read_known(&guest.user)?, asked_at.min(self.context.now()));
+            self.users
+                .merge_choices(&account.user, UserClaim::NewGuest(&known, joined_at), asked_at)
+                .await?;
         }
-        let guests = vec![guest.user.key.as_bytes().to_vec()];
-        self.store_merge(&account.user, MergedRow { guests, ..MergedRow::default() }, asked_at)
-            .await?;
         self.users.note_token_of_change(account.caller, &account.user).await;
-        let link = MergedRow {
-            account: Some(account.user.key.as_bytes().to_vec()),
-            ..MergedRow::default()
-        };
-        self.store_merge(&guest.user, link.clone(), asked_at).await?;
+        let link = self.link_parties(account, guest, guest_time).await?;
         let handover = self.build_handover(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &handover).await?;
         // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.
         let is_erased = moved.events > 0
             && self.build_handover(&guest.user, self.context.domain()).await?.fingerprint
                 == handover.fingerprint;
+        let later = guest_time.plus_ms(1);
         if is_erased {
-            let (known, later) = (self.users.read_known(&guest.user)?, asked_at.plus_ms(1));
-            self.erasures.erase_merged_guest(guest.caller, &guest.user, asked_at).await?;
-            self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
+            let (known, party) = (self.users.read_known(&guest.user)?, (guest.caller, &guest.user));
+            self.erasures.erase_merged_guest(party, account.user.key, guest_time).await?;
             self.store_merge(&guest.user, link, later).await?;
+            self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }
-        self.users.note_facts(&guest.user, (&guest.facts, asked_at.plus_ms(1)), true).await?;
+        self.users.note_facts(&guest.user, (&guest.facts, later), true).await?;
+        self.users.share_word(&guest.user).await?;
+        let is_kept = !is_erased
+            && self.build_handover(&guest.user, self.context.domain()).await?.has_history;
+        let left_behind = match (moved.left_behind.is_empty(), is_kept) {
+            (false, true) => Some(KEPT),
+            (false, false) => Some(DROPPED),
+            (true, _) => (is_erased && !handover.slices.is_empty()).then_some(SLICES_DROPPED),
+        };
+        account.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let consent = self.users.read_known(&account.user)?.choices;
         Ok(v1::MergeResponse {
             was_merged,
             events: moved.events,
             blocked: u32::try_from(handover.blocks.len()).unwrap_or(u32::MAX),
-            left_behind: (!moved.left_behind.is_empty())
-                .then(|| if is_erased { DROPPED } else { KEPT }.to_owned()),
+            left_behind: left_behind.map(str::to_owned),
             consent: Some(self.consent_to_proto(account.caller, &account.user, &consent, None)),
         })
+    }
+
+    /// Returns the time for the guest's commands. They must follow the erasure by an earlier merge, but none that the
+    /// user has asked for since.
+    fn choose_guest_time(
+        &self,
+        guest: &MergeParty<'_>,
+        asked_at: UnixMillis,
+    ) -> Result<UnixMillis, Failure> {
+        let erased_at = read_last_erasure(guest.user.shard.group.reader(), &guest.user.key)?;
+        let wished_at = self.users.read_known(&guest.user)?.erased_at;
+        let merged_at = erased_at.filter(|_| erased_at != wished_at);
+        Ok(merged_at.map_or(asked_at, |at| at.plus_ms(1).max(asked_at)))
+    }
+
+    /// Links the guest first, so that only one of two accounts gets it. Returns the guest's row.
+    async fn link_parties(
+        &self,
+        account: &MergeParty<'_>,
+        guest: &MergeParty<'_>,
+        guest_time: UnixMillis,
+    ) -> Result<MergedRow, Failure> {
+        let begin_row = |party: &MergeParty<'_>| -> Result<_, Failure> {
+            let name = self.users.seal_name(party.caller.require_token()?)?;
+            Ok(MergedRow { name: Some(name), ..MergedRow::default() })
+        };
+        let link =
+            MergedRow { account: Some(account.user.key.as_bytes().into()), ..begin_row(guest)? };
+        self.store_merge(&guest.user, link.clone(), guest_time).await?;
+        if self
+            .users
+            .read_merged(&guest.user)
+            .await?
+            .account
+            .is_some_and(|it| it != account.user.key)
+        {
+            return Err(refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE));
+        }
+        let asked_at = account.caller.asked_at;
+        self.erasures.make_room_for_guest(&account.user, guest.user.key, asked_at).await?;
+        let guests =
+            MergedRow { guests: vec![guest.user.key.as_bytes().into()], ..begin_row(account)? };
+        self.store_merge(&account.user, guests, asked_at).await.map(|()| link)
     }
 
     async fn bring_history(
@@ -219,21 +270,7 @@ impl UserService {
         attempt.fetch_history(source, UnixMillis(handover.asked_ms)).await
     }
 
-    async fn store_refusals(
-        &self,
-        user: &LocalUser,
-        refusing: &ConsentState,
-        was_merged: bool,
-        asked_at: UnixMillis,
-    ) -> Result<(), Failure> {
-        let own = self.users.read_known(user)?.choices;
-        let Some(patch) = take_refusals(&own, refusing, was_merged, asked_at) else {
-            return Ok(());
-        };
-        self.users.merge_choices(user, UserClaim::App(&patch), asked_at).await.map(drop)
-    }
-
-    async fn store_merge(
+    pub(super) async fn store_merge(
         &self,
         user: &LocalUser,
         others: MergedRow,

@@ -17,8 +17,9 @@ use bailiwick_core::policy::DomainSet;
 use bailiwick_net::RpcMethod;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Handover, HandoverRequest, Instruction, SliceErasureRequest};
-use bailiwick_proto::store::ConsentRow;
+use bailiwick_proto::store::{ConsentRow, MergedRow};
 use bailiwick_proto::{v1, validate};
+use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
 
 use self::history::{HistorySource, MovedHistory};
@@ -27,11 +28,13 @@ use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::{RemoteDomainClient, UserService};
 use crate::blobs::sha256_of;
-use crate::users::{ConsentState, KnownUser, UserClaim, UserRecord, read};
+use crate::users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read};
 
 /// A former home may have to read a million events for one answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const BARRED: &str = "the law of the former home bars sending events and interests to the new one";
+const GUESTS_STAY: &str = "a merged guest has a history of its own, which can't come along";
+const RELEASE_ADVICE: &str = "first send the move with `to` and a key of the former home";
 const ADVICE: &str = "The former home keeps your data for now. GET /v1/me/export/local at its edge returns them. \
     A move with `erase_rest` erases them, and so does DELETE /v1/me.";
 
@@ -52,7 +55,10 @@ impl UserService {
         caller: &VerifiedCaller,
         request: &v1::MoveRequest,
     ) -> Result<v1::MoveResponse, Failure> {
-        let user = self.users.require_local_user(caller).await?;
+        if let Some(to) = validate::parse_new_home(request)? {
+            return self.release_user(caller, &to).await;
+        }
+        let (user, visited_from) = self.locate_arrival(caller).await?;
         let (domains, not_asked) = self.choose_domains(caller, request)?;
         let client = self.users.remote_domains.with_timeout(CALL_TIMEOUT);
         let erase_rest = request.erase_rest;
@@ -75,9 +81,15 @@ impl UserService {
             former_homes.push(handover_to_known(&handover)?);
             handovers.extend((!handover.fingerprint.is_empty()).then_some((domain, handover)));
         }
+        if let Some(home) = visited_from.filter(|home| handovers.iter().all(|(it, _)| *it != home))
+        {
+            let words =
+                format!("this user lives in {home}: {RELEASE_ADVICE}, and name it in `from` here");
+            return Err(Failure::new(ErrorKind::Refused, words));
+        }
         if handovers.is_empty() && !answer.unreachable.is_empty() {
             let mend = match caller.require_token()?.server_key {
-                Some(_) => "a server key opens no user of another domain",
+                Some(_) => RELEASE_ADVICE,
                 None => "try again later",
             };
             let words = format!(
@@ -89,8 +101,10 @@ impl UserService {
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
         attempt.erased_at = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
         for (_, handover) in &handovers {
+            attempt.adopt_facts(handover).await.map_err(mark_half_done)?;
             attempt.adopt_blocks_and_slices(handover).await.map_err(mark_half_done)?;
         }
+        self.users.share_word(&attempt.user).await?;
         for (domain, handover) in handovers {
             let former = attempt.leave_home(domain, handover).await;
             if !former.as_ref().is_ok_and(|former| former.erased) {
@@ -106,6 +120,22 @@ impl UserService {
         answer.done =
             answer.unreachable.is_empty() && answer.former_homes.iter().all(|former| former.erased);
         Ok(answer)
+    }
+
+    /// Returns the place of a user who moves here. For a key's user with a visitor's slice, it also returns the domain
+    /// that must hand the user over before the key may open the slice.
+    async fn locate_arrival(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<(LocalUser, Option<DomainId>), Failure> {
+        self.users.require_local_home(caller)?;
+        let token = caller.require_token()?;
+        if token.server_key.is_none() {
+            return Ok((self.users.locate_user(caller).await?, None));
+        }
+        let user = self.users.locate_unchecked(token).await?;
+        let visited_from = self.users.find_visitor_home(&user);
+        Ok((user, visited_from))
     }
 
     /// Returns the domains to ask, and the others. Without `from`, data must be allowed to flow in one direction at least.
@@ -176,6 +206,27 @@ impl UserMove<'_> {
         Ok(users.merge_choices(&self.user, claim, self.caller.asked_at).await?.erased_at)
     }
 
+    /// Makes this domain the home of rows that it has, and stores a child's age and the mark of an account.
+    async fn adopt_facts(&self, handover: &Handover) -> Result<(), Failure> {
+        let (service, asked_at) = (self.service, self.caller.asked_at);
+        let stated = self.caller.facts_at_home(service.context.anonymous_service);
+        if let Some(child) = &handover.child {
+            let former = StoredRequestFacts {
+                age_band: child.band.parse().map_err(unreadable_answer)?,
+                age_assurance: child.assurance.parse().map_err(unreadable_answer)?,
+                stated_at: UnixMillis(child.stated_ms),
+                ..stated.clone()
+            };
+            service.users.note_facts(&self.user, (&former, asked_at), true).await?;
+        }
+        if handover.is_account
+            && self.user.shard.group.require_log_version(LogVersion::THIRTEENTH).is_ok()
+        {
+            service.store_merge(&self.user, MergedRow::default(), asked_at).await?;
+        }
+        service.users.note_facts(&self.user, (&stated, asked_at), false).await
+    }
+
     async fn adopt_blocks_and_slices(&self, handover: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
@@ -208,7 +259,7 @@ impl UserMove<'_> {
         domain: &DomainId,
         handover: Handover,
     ) -> Result<v1::FormerHome, Failure> {
-        let moved = match (handover.has_history, handover.is_in_reach) {
+        let mut moved = match (handover.has_history, handover.is_in_reach) {
             (false, _) => MovedHistory::default(),
             (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
             (true, true) => {
@@ -216,6 +267,7 @@ impl UserMove<'_> {
                     .await?
             }
         };
+        moved.left_behind.extend(handover.has_guest_history.then_some(GUESTS_STAY));
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {
             let asked = self.caller.asked_at;

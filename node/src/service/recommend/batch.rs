@@ -4,9 +4,14 @@ use bailiwick_auth::refuse_without_key;
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
+use prost::Message as _;
 
-use super::RecommendService;
+use super::{ANSWER_BYTES_MAX, RecommendService};
 use crate::service::caller::VerifiedCaller;
+
+fn error_to_answer(error: v1::BatchError) -> v1::RecommendResponse {
+    v1::RecommendResponse { error: Some(error), ..v1::RecommendResponse::default() }
+}
 
 impl RecommendService {
     pub(super) async fn answer_batch(
@@ -16,16 +21,21 @@ impl RecommendService {
     ) -> Result<v1::RecommendBatchResponse, Failure> {
         let key = backend.server_key.as_deref().ok_or_else(refuse_without_key)?;
         validate::check_batch_size(&batch)?;
-        let mut answers = Vec::with_capacity(batch.requests.len());
+        let (count, mut answers, mut bytes) = (batch.requests.len(), Vec::new(), 0);
         for entry in batch.requests {
             let answer = self.answer_entry(backend, key, entry).await;
-            answers.push(answer.unwrap_or_else(|Failure { kind, message, field, .. }| {
-                let error = Some(v1::BatchError { kind: kind.to_string(), message, field });
-                v1::RecommendResponse { error, ..v1::RecommendResponse::default() }
-            }));
+            let answer = answer.unwrap_or_else(|Failure { kind, message, field, .. }| {
+                error_to_answer(v1::BatchError { kind: kind.to_string(), message, field })
+            });
+            bytes += answer.encoded_len();
+            if bytes > ANSWER_BYTES_MAX && !answers.is_empty() {
+                break;
+            }
+            answers.push(answer);
             // A ranking never waits, so heartbeats and single requests would wait for the whole batch.
             tokio::task::yield_now().await;
         }
+        answers.resize(count, error_to_answer(validate::defer_batch_entry()));
         Ok(v1::RecommendBatchResponse { answers })
     }
 
@@ -46,18 +56,17 @@ impl RecommendService {
         let user = NamedUser { sub: user, home, age_band, age_assurance };
         let to_field = |claim: &str| if claim == "sub" { "user" } else { claim }.to_owned();
         let verified = self.context.verify_server_key(key, &user, &caller.location, to_field)?;
-        (caller.verified, caller.wants_receipt) = (user.sub.map(|_| verified), false);
+        (caller.verified, caller.guest) = match user.sub {
+            Some(_) => (Some(verified), None),
+            None => (None, Some(verified)),
+        };
+        (caller.wants_receipt, caller.is_present) = (false, false);
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
-        if caller.verified.is_some() {
-            let user = self.users.locate_user(&caller).await?;
-            let was_erased =
-                crate::users::read::read_erased_at(user.shard.group.reader(), &user.key)?.is_some();
-            if was_erased && !self.users.read_known(&user)?.has_rows {
-                let text =
-                    "this user was erased or has moved away, so the list uses nothing stored"
-                        .to_owned();
-                answer.notices.push(v1::Notice { key: "erased_user".into(), text });
-            }
+        if let Some(token) = &caller.verified
+            && self.users.read_known(&self.users.locate_unchecked(token).await?)?.is_gone()
+        {
+            let text = "this user was erased or has moved away, and has permitted nothing since; send nothing";
+            answer.notices.push(v1::Notice { key: "erased_user".into(), text: text.into() });
         }
         Ok(answer)
     }

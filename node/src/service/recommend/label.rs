@@ -1,6 +1,8 @@
 //! The label by which the report counts a list, and the draw of its arm in an experiment.
 
-use bailiwick_core::policy::{ApplicableLaw, ClosedEnum as _, Decision, Signal, SignalSet};
+use bailiwick_core::policy::{
+    AgeBand, ApplicableLaw, ClosedEnum as _, Decision, Signal, SignalSet,
+};
 use bailiwick_core::report::BUCKETS;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
@@ -41,7 +43,7 @@ impl RecommendService {
         caller: &VerifiedCaller,
         row: &str,
         law: &ApplicableLaw,
-        decision: &Decision,
+        (decision, age_band): (&Decision, AgeBand),
     ) -> Result<LabeledList, Failure> {
         let mut random = [[0; 8]; 2];
         let drawn = self.context.entropy.fill(random.as_flattened_mut());
@@ -79,7 +81,7 @@ impl RecommendService {
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
             let draws =
                 if has_profile { person } else { chance }.derive_stream(experiment.id.into());
-            (label.experiment, label.age_band) = (experiment.id, caller.age_band().index());
+            (label.experiment, label.age_band) = (experiment.id, age_band.index());
             label.is_control = draws.bernoulli(0, experiment.share);
             label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
         }

@@ -17,15 +17,16 @@ use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::ExploredItem;
+use bailiwick_proto::store::{ExploredItem, ListLabel};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::recommendations_server::Recommendations;
 use bailiwick_proto::validate::{self, RecommendQuery};
+use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
-use super::grpc::RpcResult;
+use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
 use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
@@ -44,6 +45,8 @@ use crate::users::{UserRecord, release_popular_items, release_shared_counts};
 const FEED_LIFE_MS: i64 = DAY_MS;
 /// The same for other lists, whose law depends on the hour.
 const MESSAGE_LIFE_MS: i64 = 10 * 60 * 1000;
+/// The bytes of the lists in one message. The rest is for the last decision, and for the errors of a batch.
+const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
 /// The place where the stored profile was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,18 +141,23 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
-        let list = self.label_list(caller, &query.row, &law, &decision)?;
-        let (log_id, text_id) = self.users.log_list(
-            (caller, user.at_home.as_ref()),
-            &facts,
-            &decision,
-            (list.nonce, &list.label),
-        )?;
+        let list = self.label_list(caller, &query.row, &law, (&decision, facts.age_band))?;
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
         let RankedResponse { response: mut answer, floors_unmet, explored } =
             self.rank_items(caller, (&query, shown), &user, &decision, record.as_ref(), draws)?;
+        if answer.encoded_len() > ANSWER_BYTES_MAX {
+            let words = format!(
+                "the list has over {} MiB; lower limit, or include less",
+                ANSWER_BYTES_MAX >> 20
+            );
+            return Err(Failure::invalid_field("include", words));
+        }
+        let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
+        let named = (caller, user.at_home.as_ref());
+        let (log_id, text_id) =
+            self.users.log_list(named, &facts, &decision, (list.nonce, &label))?;
         self.users.log_explored(&log_id, explored)?;
         let told = decision_with_source(&decision, source, text_id);
         answer.decision = Some(v1::Decision { floors_unmet, ..told });

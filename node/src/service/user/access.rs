@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use bailiwick_auth::{TokenRefusal, VerifiedToken, check_access};
+use bailiwick_auth::{KeyMode, TokenRefusal, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{DomainId, Subject};
+use bailiwick_core::ids::{DomainId, Jurisdiction, Subject};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
-use bailiwick_proto::store::UsersRefusal;
 use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 
@@ -21,7 +21,7 @@ use crate::crypto::UserKey;
 use crate::service::audit::UnsentCensus;
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
-use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState};
+use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser};
 
 /// A command is built again at most this often. Each time, the user was erased while it was built.
 pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
@@ -43,6 +43,13 @@ impl From<users::CommandRefusal> for Failure {
 pub(in crate::service) struct LocalUser {
     pub(in crate::service) key: UserKey,
     pub(in crate::service) shard: UserShard,
+}
+
+impl LocalUser {
+    /// Returns the same user, for changes that have come by this way.
+    pub(in crate::service) fn with_origin(&self, origin: ChangeOrigin) -> Self {
+        Self { key: self.key, shard: self.shard.with_origin(origin) }
+    }
 }
 
 /// Access to the users of this domain, and to the consent of all others.
@@ -80,11 +87,8 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<LocalUser, Failure> {
-        match self.find_home_domain(caller)? {
-            Some(home) if home == *self.context.domain() => self.locate_user(caller).await,
-            Some(home) => Err(wrong_home(&home)),
-            None => Err(self.describe_lack_of_domain(caller)),
-        }
+        self.require_local_home(caller)?;
+        self.locate_user(caller).await
     }
 
     /// Does the same, and also finds the rows of a user whose home has lost its pack or its host. Such a user can still
@@ -118,6 +122,29 @@ impl UserAccess {
 
     fn has_domain(&self, domain: &DomainId) -> bool {
         domain == self.context.domain() || self.context.policy.has_domain(domain)
+    }
+
+    /// Returns the domain of a home, if that is another one of the cluster.
+    pub(in crate::service) fn find_other_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
+        let domain = self.context.resolve_law(home, home).home.domain.clone();
+        domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
+    }
+
+    /// Returns the domain in which a visitor lives, by the stored home. Rows that can't be read show nothing to anybody.
+    pub(in crate::service) fn find_visitor_home(&self, user: &LocalUser) -> Option<DomainId> {
+        self.find_other_domain(&self.read_known(user).ok()?.facts?.home)
+    }
+
+    /// Checks that the caller's home is in this domain.
+    pub(in crate::service) fn require_local_home(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<(), Failure> {
+        match self.find_home_domain(caller)? {
+            Some(home) if home == *self.context.domain() => Ok(()),
+            Some(home) => Err(wrong_home(&home)),
+            None => Err(self.describe_lack_of_domain(caller)),
+        }
     }
 
     /// Returns the domain of the caller's home, if the law names one and the cluster has it.
@@ -169,6 +196,15 @@ impl UserAccess {
         subject: &Subject,
     ) -> Result<LocalUser, Failure> {
         let user = self.locate_key(self.shards.user_key(&token.issuer, subject)).await?;
+        // A key writes its user's home itself, and a visitor's slice stands under the same id as a user from here.
+        if let Some(key) = &token.server_key
+            && key.domain == *self.context.domain()
+            && key.mode != KeyMode::Alone
+            && !key.is_domain()
+            && let Some(home) = self.find_visitor_home(&user)
+        {
+            return Err(key.refuse_foreign_user(&home));
+        }
         if !token.names_only_some_users() {
             return Ok(user);
         }
@@ -184,6 +220,14 @@ impl UserAccess {
             None => true,
         };
         is_allowed.then_some(user).ok_or_else(|| TokenRefusal::Home.into())
+    }
+
+    /// Returns the place of the rows under a token's id, whoever may open them.
+    pub(in crate::service) async fn locate_unchecked(
+        &self,
+        token: &VerifiedToken,
+    ) -> Result<LocalUser, Failure> {
+        self.locate_key(self.shards.user_key(&token.issuer, token.user_subject())).await
     }
 
     pub(in crate::service) async fn locate_key(&self, key: UserKey) -> Result<LocalUser, Failure> {
@@ -210,7 +254,15 @@ impl UserAccess {
             let words = "the sender's domain is not this person's home";
             return Err(Failure::new(ErrorKind::Refused, words));
         }
-        self.locate_user(&caller).await
+        let (token, located) = (caller.require_token()?, self.locate_user(&caller).await);
+        if located.is_ok() || token.server_key.is_none() {
+            return located;
+        }
+        // The key of another domain opens a user from here only if that domain is the user's new home.
+        let user = self.locate_unchecked(token).await?;
+        user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
+        let record = user.shard.read_user(&user.key)?;
+        if self.context.open_local(&record)?.new_home == home { Ok(user) } else { located }
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.
@@ -257,28 +309,54 @@ impl UserAccess {
         Ok((committed.log_index, outcome))
     }
 
+    /// Deletes what a user did and liked, in bounded steps as an expiry does. Returns the last log index, and the number
+    /// of events.
+    pub(in crate::service) async fn delete_history(
+        &self,
+        user: &LocalUser,
+    ) -> Result<(u64, u32), Failure> {
+        let users = vec![ExpireUser { row_key: user.key.as_bytes().into(), ..Default::default() }];
+        let reset = Change::Expire(Expire { users, is_reset: true, ..Expire::default() });
+        let mut events = 0;
+        loop {
+            let (index, outcome) = self.commit_plain(&user.shard, reset.clone()).await?;
+            events += outcome.accepted;
+            if !outcome.is_unfinished {
+                return Ok((index, events));
+            }
+        }
+    }
+
     /// Signs a receipt of a local user's consent and blocks.
     pub(in crate::service) fn issue_local_receipt(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        consent: &ConsentState,
     ) -> Option<String> {
-        let record = user.shard.read_user(&user.key).ok()?;
-        let blocked = &self.context.open_local(&record).ok()?.blocked_items;
-        self.issue_receipt(caller, consent, blocked)
+        caller.receipt_subject()?;
+        let (record, known) = (user.shard.read_user(&user.key).ok()?, self.read_known(user).ok()?);
+        let known = self.merge_caller(caller, &known).ok()?;
+        self.issue_receipt(caller, &known, &self.context.open_local(&record).ok()?.blocked_items)
     }
 
-    /// Signs a receipt of consent and blocks that were just read at home.
+    /// Signs a receipt of what was just read at home. Other domains store events by it.
     pub(super) fn issue_receipt(
         &self,
         caller: &VerifiedCaller,
-        consent: &ConsentState,
+        known: &KnownUser,
         blocked: &[BlockedItem],
     ) -> Option<String> {
         let (user, audience) = caller.receipt_subject()?;
-        let now = self.context.now();
-        Some(self.receipt_signer.sign_receipt(consent, blocked, &user, audience, now))
+        let toggle = known.toggle_for_events(caller.issued_by());
+        let choices = ConsentState { toggle, ..known.choices.clone() };
+        let vouched = (&choices, known.child_age().map(|(band, _)| band));
+        Some(self.receipt_signer.sign_receipt(
+            vouched,
+            blocked,
+            &user,
+            audience,
+            self.context.now(),
+        ))
     }
 }
 

@@ -20,7 +20,17 @@ impl UserAccess {
         self.context.open_local(&known).cloned()
     }
 
-    /// Stores the choices after a claim of a move or an import, and returns all that is known then.
+    /// Returns the knowledge about a user after the facts of a request.
+    pub(in crate::service) fn merge_caller(
+        &self,
+        caller: &VerifiedCaller,
+        known: &KnownUser,
+    ) -> Result<KnownUser, Failure> {
+        let stated = caller.facts_at_home(self.context.anonymous_service);
+        Ok(known.merge(caller.to_claim(&stated))?)
+    }
+
+    /// Stores the choices after a claim of a move, an import or a merge, and returns all that is known then.
     pub(in crate::service) async fn merge_choices(
         &self,
         user: &LocalUser,
@@ -65,12 +75,16 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let known = self.read_known(user)?;
         let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
-        if known.merge(UserClaim::Token(stated))? == known
-            || !(is_stored || known.has_rows || is_from_child)
-        {
+        // A former home learns nothing more, unless it is stricter.
+        let claim =
+            if known.has_left() { UserClaim::Hint(stated) } else { UserClaim::Token(stated) };
+        let merged = known.merge(claim)?;
+        if merged == known || !(is_stored || known.has_rows || is_from_child) {
             return Ok(());
         }
-        self.store_facts(user, stated, asked_at).await
+        self.share_age(user, stated).await?;
+        let held = merged.facts.as_ref().filter(|_| known.has_left());
+        self.store_facts(user, held.unwrap_or(stated), asked_at).await
     }
 
     /// Stores the home, the age and the opt-out signal of a stored user's request without events, if they differ from
@@ -82,6 +96,13 @@ impl UserAccess {
         stored: Option<&StoredRequestFacts>,
     ) {
         let mut stated = caller.facts_at_home(self.context.anonymous_service);
+        if !caller.can_correct_facts() {
+            let known = KnownUser { facts: stored.cloned(), ..KnownUser::default() };
+            match known.merge(UserClaim::Hint(&stated)).map(|merged| merged.facts) {
+                Ok(Some(stricter)) if caller.is_present => stated = stricter,
+                _ => return,
+            }
+        }
         if let Some(stored) = stored {
             if stated.age_band == AgeBand::Unknown {
                 (stated.age_band, stated.age_assurance) = (stored.age_band, stored.age_assurance);
@@ -113,7 +134,7 @@ impl UserAccess {
         }
     }
 
-    async fn store_facts(
+    pub(in crate::service) async fn store_facts(
         &self,
         LocalUser { key, shard }: &LocalUser,
         facts: &StoredRequestFacts,
@@ -126,6 +147,10 @@ impl UserAccess {
         let when = CommandTime { asked_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);
-        self.propose_with_retry(shard, build).await.map(drop)
+        let (committed, _) = self.propose_with_retry(shard, build).await?;
+        Ok(shard
+            .group
+            .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
+            .await?)
     }
 }

@@ -7,8 +7,8 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
-    AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus, PersonalizationToggle,
-    ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
+    AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
+    PersonalizationToggle, ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::normalize_text;
@@ -19,7 +19,7 @@ use crate::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
 use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::users::{ConsentState, EventKind, ProfileEntry, UserRecord};
+use crate::users::{EventKind, KnownUser, ProfileEntry, UserRecord, is_younger};
 
 /// Tells whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub(in crate::service) struct UserContext {
     pub(in crate::service) consent: Consent,
     pub(in crate::service) sensitive: SensitiveConsent,
     pub(in crate::service) toggle: PersonalizationToggle,
+    /// The age that home has stored, if it is a child's.
+    child_age: Option<(AgeBand, AgeAssurance)>,
     pub(in crate::service) home_status: HomeStatus,
     /// Tells whether the choices above are the user's own.
     pub(in crate::service) consent_source: ConsentSource,
@@ -56,6 +58,7 @@ impl UserContext {
             consent: Consent::None,
             sensitive: SensitiveConsent::NotApplicable,
             toggle: PersonalizationToggle::Unset,
+            child_age: None,
             home_status: HomeStatus::Reachable,
             blocked: Vec::new(),
             at_home: None,
@@ -79,6 +82,7 @@ impl UserContext {
             consent: facts.consent,
             sensitive: facts.sensitive,
             toggle: facts.toggle,
+            child_age: facts.child_age.map(|band| (band, AgeAssurance::Declared)),
             home_status,
             consent_source: ConsentSource::Read,
             blocked: facts.blocked_items,
@@ -89,15 +93,16 @@ impl UserContext {
     }
 
     fn from_home(
-        consent: &ConsentState,
+        known: &KnownUser,
         blocked: Vec<ItemId>,
         record: Pinned<UserRecord>,
         receipt: Option<String>,
     ) -> Self {
         Self {
-            consent: consent.consent,
-            sensitive: consent.sensitive,
-            toggle: consent.toggle,
+            consent: known.choices.consent,
+            sensitive: known.choices.sensitive,
+            toggle: known.choices.toggle_in_force(),
+            child_age: known.child_age(),
             home_status: HomeStatus::Reachable,
             consent_source: ConsentSource::Read,
             blocked,
@@ -107,15 +112,18 @@ impl UserContext {
         }
     }
 
-    /// Returns the facts that a decision reads.
+    /// Returns the facts that a decision reads, with the younger of the stated and the stored age.
     pub(in crate::service) fn request_facts(
         &self,
         caller: &VerifiedCaller,
         anonymous_service: Service,
     ) -> RequestFacts {
+        let stored = self.child_age.filter(|(band, _)| is_younger(*band, caller.age_band()));
+        let (age_band, age_assurance) =
+            stored.unwrap_or((caller.age_band(), caller.age_assurance()));
         RequestFacts {
-            age_band: caller.age_band(),
-            age_assurance: caller.age_assurance(),
+            age_band,
+            age_assurance,
             consent: self.consent,
             toggle: self.toggle,
             gpc: caller.gpc,
@@ -207,16 +215,20 @@ impl UserAccess {
         }
         let record = shard.read_user(key)?;
         let open = self.context.open_local(&record)?;
-        if *open != UserRecord::default() {
+        let known = if *open == UserRecord::default() {
+            self.read_known(user)?
+        } else {
             self.note_token(caller, user, open.facts.as_ref()).await;
-        }
-        let mut consent = open.consent.clone();
-        if is_planted(Mutant::StaleConsent) && consent.consent != Consent::None {
-            consent.consent = Consent::Granted;
+            let (choices, facts) = (open.consent.clone(), open.facts.clone());
+            KnownUser { has_rows: true, choices, facts, role: open.role, erased_at: None }
+        };
+        let mut known = self.merge_caller(caller, &known)?;
+        if is_planted(Mutant::StaleConsent) && known.choices.consent != Consent::None {
+            known.choices.consent = Consent::Granted;
         }
         let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
-        let receipt = self.issue_receipt(caller, &consent, &open.blocked_items);
-        Ok(Some(UserContext::from_home(&consent, blocked, record, receipt)))
+        let receipt = self.issue_receipt(caller, &known, &open.blocked_items);
+        Ok(Some(UserContext::from_home(&known, blocked, record, receipt)))
     }
 
     /// Returns the context from the app's receipt. Without a valid receipt, the choices count as unread.

@@ -3,4 +3,5 @@
 pub(super) mod access;
 mod claims;
 pub(super) mod context;
+pub(super) mod person;
 pub(super) mod revision_tracker;

@@ -59,7 +59,7 @@ pub(in crate::users) fn apply(
         }
     }
     for tally in &tallies {
-        if tally.mark.is_empty() || insert_mark(batch, day, &tally.mark)? {
+        if tally.mark.is_empty() || admit_reaction(batch, day, tally)? {
             outcome.accepted += 1;
             add_tally(batch, &salt, tally)?;
         } else {
@@ -67,6 +67,24 @@ pub(in crate::users) fn apply(
         }
     }
     Ok(outcome)
+}
+
+/// Marks a reaction. Returns false for a repeated one, and once the list has as many of its kind as it had items.
+fn admit_reaction(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    tally: &TallyChange,
+) -> Result<bool, ApplyError> {
+    let is_bounded = batch.log_version() >= LogVersion::THIRTEENTH && !tally.list_mark.is_empty();
+    let items = tally.label.as_ref().and_then(|label| label.items).filter(|_| is_bounded);
+    let Some(items) = items else { return insert_mark(batch, day, &tally.mark) };
+    let key = mark_key(day, &tally.list_mark);
+    let taken =
+        batch.get(&key).and_then(|row| row.first_chunk().copied()).map_or(0, u32::from_le_bytes);
+    if taken >= items || !insert_mark(batch, day, &tally.mark)? {
+        return Ok(false);
+    }
+    batch.put(key, (taken + 1).to_le_bytes().into()).map(|()| true)
 }
 
 /// Adds a purchase to its order, and counts its pair with each earlier item of the order. The order is kept for the day,

@@ -1,34 +1,29 @@
 //! Applies one command of a users group: from its bytes to the rows it writes.
 
-use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    ConsentChange, ConsentRow, InterestsRow, LinkedEvents, MergedRow, PersonBody, PersonChange,
-    SliceNote, SlicesRow, TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
+    ChangeOrigin, ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange,
+    TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
 };
 use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::restored_part::{AppliedPart, keep_wishes};
 use super::user_writer::UserWriter;
 use super::{
-    anonymous_events, cases, domain_order, erase, event_rows, expire, log_heads, tallies,
+    anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, tallies,
     user_events,
 };
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::command_batch::{CommandBatch, CommandWrites};
 use crate::users::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
-use crate::users::rows::event::EventKind;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::users::rows::row_cipher::RowCipher;
 use crate::users::rows::schema::{FORMAT, UsersRowKind};
 use crate::users::rows::tombstone::{ErasureRecord, tombstone_key};
-
-/// The most domains that may hold a slice of one user.
-const SLICES_MAX: usize = 256;
-/// The newest guests that an account remembers.
-const GUESTS_MAX: usize = 1000;
 
 /// Decodes a command, and checks that this version knows its format and tenant.
 pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
@@ -48,16 +43,6 @@ pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefu
     }
 }
 
-/// The part of a log that a replica applies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum AppliedPart {
-    /// Every command.
-    #[default]
-    All,
-    /// After this time only erasures, choices and blocks. A restore to an earlier time must not undo them.
-    WishesAfter(UnixMillis),
-}
-
 /// Computes the writes and the outcome of a command. It reads rows and changes none.
 pub(in crate::users) fn apply_command(
     cipher: &RowCipher,
@@ -73,7 +58,11 @@ pub(in crate::users) fn apply_command(
     })?;
     let now = UnixMillis(command.at_ms);
     let mut batch = CommandBatch::new(cipher, view, at);
-    let only_wishes = matches!(part, AppliedPart::WishesAfter(time) if now > time);
+    let restored_until = match part {
+        AppliedPart::WishesAfter(time) if now > time => Some(time),
+        _ => None,
+    };
+    let only_wishes = restored_until.is_some();
     let has_heads = at.log_version >= LogVersion::TENTH;
     let has_audits = at.log_version >= LogVersion::TWELFTH;
     let has_order = at.log_version >= LogVersion::TWELFTH;
@@ -84,7 +73,7 @@ pub(in crate::users) fn apply_command(
         Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
             Ok(CommandOutcome::default())
         }
-        Some(Change::Person(change)) => change_user(&mut batch, change, now, only_wishes),
+        Some(Change::Person(change)) => change_user(&mut batch, change, now, restored_until),
         Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
         Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
         Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
@@ -137,7 +126,7 @@ fn change_user(
     batch: &mut CommandBatch<'_, '_>,
     change: &PersonChange,
     now: UnixMillis,
-    only_wishes: bool,
+    restored_until: Option<UnixMillis>,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let erasure =
@@ -147,15 +136,19 @@ fn change_user(
     let asked_at = UnixMillis(change.asked_ms);
     let missing = || ApplyError::from(CommandRefusal::unknown_change());
     let mut body = body.change.ok_or_else(missing)?;
-    if let Body::Events(linked) = &mut body {
-        if only_wishes {
-            let is_instruction = |kind: &str| kind.parse().is_ok_and(EventKind::is_instruction);
-            linked.events.retain(|event| is_instruction(&event.kind) || is_instruction(&event.of));
-        }
-        return record_events(batch, &user, proposed_key, linked, (&erasure, asked_at, now));
+    let has_origins = batch.log_version() >= LogVersion::THIRTEENTH;
+    let origin = if has_origins { change.origin() } else { ChangeOrigin::Request };
+    let is_undone = restored_until.is_some_and(|at| !keep_wishes(&mut body, change.origin(), at));
+    let is_stored = || batch.contains_key(&UsersRowKind::Key.user_row_key(&user));
+    if is_undone || origin == ChangeOrigin::Link && !is_stored() {
+        return Ok(CommandOutcome::default());
+    }
+    if let Body::Events(linked) = &body {
+        let proposal = (proposed_key, origin);
+        return record_events(batch, &user, proposal, linked, (&erasure, asked_at, now));
     }
     erasure.check_not_erased_since(asked_at)?;
-    let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, now)?;
+    let mut writer = UserWriter::open_or_create(batch, &user, (proposed_key, origin), now)?;
     // An answer of staff is no use by the user.
     if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
         writer.note_use(now);
@@ -163,9 +156,11 @@ fn change_user(
     let outcome = match body {
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
         Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
-        Body::Slice(note) => record_slice(batch, &user, &writer.key, &note),
+        Body::Slice(note) => {
+            links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
+        }
         Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
-            record_merge(batch, &writer, others)
+            links::record_merge(batch, &mut writer, others).map(|()| CommandOutcome::default())
         }
         Body::Complaint(row) if batch.log_version() >= LogVersion::TWELFTH => {
             cases::record_complaint(batch, &writer, row)
@@ -204,7 +199,7 @@ fn unseal_change(
 fn record_events(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    proposed_key: ProposedKey,
+    proposal: (ProposedKey, ChangeOrigin),
     events: &LinkedEvents,
     (erasure, asked_at, now): (&ErasureRecord, UnixMillis, UnixMillis),
 ) -> Result<CommandOutcome, ApplyError> {
@@ -228,7 +223,7 @@ fn record_events(
             ..CommandOutcome::default()
         });
     }
-    let mut writer = UserWriter::open_or_create(batch, user, proposed_key, now)?;
+    let mut writer = UserWriter::open_or_create(batch, user, proposal, now)?;
     // Facts alone are a use too, or nothing would ever end them.
     if remaining.is_empty() {
         writer.note_use(now);
@@ -251,7 +246,7 @@ fn put_consent(
     let before = row.as_ref().map(ConsentState::from_row).transpose();
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
     let before = before.unwrap_or_default();
-    let after = before.apply_patch(&patch, batch.log_index(), now)?;
+    let after = before.apply_patch(&patch, (batch.log_index(), batch.log_version()), now)?;
     let to_row = |state: &ConsentState| match has_times {
         true => state.to_row(),
         false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },
@@ -262,6 +257,10 @@ fn put_consent(
     if after.left_at.is_some() && before.left_at.is_none() {
         event_rows::uncount_events(batch, writer, usize::MAX)?;
         writer.head.iter_mut().for_each(|head| head.counted_days.clear());
+    }
+    let is_back = before.left_at.is_some() && after.left_at.is_none();
+    if is_back && batch.log_version() >= LogVersion::THIRTEENTH {
+        links::record_return(batch, writer)?;
     }
     Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
 }
@@ -275,55 +274,4 @@ fn put_interests(
     let row = DeclaredInterests::from(row).to_row()?;
     batch.put_sealed(key, UsersRowKind::Interests.user_row_key(user), &row)?;
     Ok(CommandOutcome::default())
-}
-
-/// Records that a domain holds a slice of the user. A repeated note changes nothing.
-fn record_slice(
-    batch: &mut CommandBatch<'_, '_>,
-    user: &UserKey,
-    key: &DataKey,
-    note: &SliceNote,
-) -> Result<CommandOutcome, ApplyError> {
-    let domain = DomainId::new(note.domain.as_str())
-        .map_err(|error| CommandRefusal::malformed(error.to_string()))?;
-    if domain == *batch.cipher.home() {
-        return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
-    }
-    let at = UsersRowKind::Slices.user_row_key(user);
-    let mut row: SlicesRow = batch.get_sealed(key, &at)?.unwrap_or_default();
-    if row.domains.contains(&note.domain) {
-        return Ok(CommandOutcome::default());
-    }
-    row.format = FORMAT;
-    row.domains.push(note.domain.clone());
-    row.domains.sort();
-    if row.domains.len() > SLICES_MAX {
-        return Err(CommandRefusal::limit_exceeded(format!(
-            "over {SLICES_MAX} domains hold a slice"
-        ))
-        .into());
-    }
-    batch.put_sealed(key, at, &row)?;
-    Ok(CommandOutcome::default())
-}
-
-/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account.
-fn record_merge(
-    batch: &mut CommandBatch<'_, '_>,
-    writer: &UserWriter,
-    others: MergedRow,
-) -> Result<CommandOutcome, ApplyError> {
-    others
-        .account
-        .iter()
-        .chain(&others.guests)
-        .try_for_each(|key| parse_user_key(key).map(drop))?;
-    let at = writer.row_key(UsersRowKind::Merged);
-    let MergedRow { account, mut guests, .. } =
-        batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
-    guests.retain(|guest| !others.guests.contains(guest));
-    guests.extend(others.guests);
-    guests.drain(..guests.len().saturating_sub(GUESTS_MAX));
-    let row = MergedRow { format: FORMAT, account: account.or(others.account), guests };
-    batch.put_sealed(&writer.key, at, &row).map(|()| CommandOutcome::default())
 }

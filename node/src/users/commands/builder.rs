@@ -5,7 +5,6 @@
 //! nonces come from the log index, so replicas stay byte-equal.
 
 use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -14,16 +13,16 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, ComplaintRow, ErasePerson, Expire,
-    LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, SliceNote, TallyChange,
-    UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvent, AggregateEvents, ChangeOrigin, ComplaintRow, ErasePerson,
+    Expire, LinkedErasure, LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange,
+    SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
 use super::anonymous_events::{event_marks, order_mark};
-use super::apply::{decode_command, parse_user_key};
+use super::checks::check_room_for_events;
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
 use crate::users::read::RowReader;
 use crate::users::read::{UserReadError, read_erasure_record, read_salt, read_wrapped_key};
@@ -33,16 +32,7 @@ use crate::users::rows::event::{EventKind, UserEvent, check_events};
 use crate::users::rows::facts::StoredRequestFacts;
 use crate::users::rows::outcome::CommandRefusal;
 use crate::users::rows::row_cipher::RowCipher;
-use crate::users::rows::schema::{FORMAT, UsersRowKind};
-
-/// The most events that are stored for one user, about a million. An export or an erasure reads all of them.
-const EVENTS_MAX: usize = SAMPLED_EVENTS_MAX << 14;
-/// The events of a user are counted in a sample: those whose hashed id begins with a number below
-/// [`SAMPLE_END`]. Hashes are spread evenly, so these are one in 2^14.
-const SAMPLED_EVENTS_MAX: usize = 64;
-const SAMPLE_END: u16 = 4;
-/// The same for buckets, which have about 32 events each.
-const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
+use crate::users::rows::schema::FORMAT;
 
 /// The error for a command that could not be built. Nothing was proposed.
 #[derive(Debug, thiserror::Error)]
@@ -86,7 +76,7 @@ impl From<UnixMillis> for CommandTime {
 }
 
 /// A user's request to be erased.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct UserErasure {
     /// The hash of the receipt's id.
     pub receipt_hash: [u8; 32],
@@ -102,14 +92,20 @@ pub struct UserErasure {
     pub deadline_days: u32,
     /// Whether a search has found neither rows nor decisions of the user.
     pub is_unknown: bool,
+    /// The account that has taken the user's history.
+    pub merged_into: Option<UserKey>,
+    /// The erasures of the person's other ids.
+    pub linked: Vec<LinkedErasure>,
 }
 
 /// Builds the commands of one group. It reads keys and salts from the group's rows.
 ///
 /// `now` comes from the clock of the leader or the proposer. No code that applies a command reads a clock.
+#[derive(Clone)]
 pub struct CommandBuilder {
     cipher: Arc<RowCipher>,
-    entropy: Box<dyn EntropySource>,
+    entropy: Arc<dyn EntropySource>,
+    origin: ChangeOrigin,
 }
 
 impl fmt::Debug for CommandBuilder {
@@ -122,7 +118,13 @@ impl CommandBuilder {
     /// Creates a builder that takes its randomness from `entropy`.
     #[must_use]
     pub fn with_entropy(cipher: Arc<RowCipher>, entropy: Box<dyn EntropySource>) -> Self {
-        Self { cipher, entropy }
+        Self { cipher, entropy: entropy.into(), origin: ChangeOrigin::Request }
+    }
+
+    /// Returns a builder whose changes of users have come by this way.
+    #[must_use]
+    pub fn with_origin(&self, origin: ChangeOrigin) -> Self {
+        Self { origin, ..self.clone() }
     }
 
     /// Changes consent and switches. Absent fields stay as they are.
@@ -209,7 +211,22 @@ impl CommandBuilder {
         domain: &DomainId,
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let note = SliceNote { domain: domain.as_str().to_owned() };
+        let note = SliceNote { domain: domain.to_string(), is_new_home: false };
+        self.build_user_change(reader, user, Body::Slice(note), now.into())
+    }
+
+    /// Records that the user moves to `domain`. It needs log version 13.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_new_home(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let note = SliceNote { domain: domain.to_string(), is_new_home: true };
         self.build_user_change(reader, user, Body::Slice(note), now.into())
     }
 
@@ -265,6 +282,8 @@ impl CommandBuilder {
             deadline_days: erase.deadline_days,
             is_unknown: erase.is_unknown,
             earlier_receipt: erase.earlier_receipt.map(Vec::from),
+            merged_into: erase.merged_into.map(|account| account.as_bytes().to_vec()),
+            linked: erase.linked.clone(),
         };
         Ok(self.encode_command(Change::Erase(change), now))
     }
@@ -354,6 +373,7 @@ impl CommandBuilder {
             let mut tallies = tallies.to_vec();
             for tally in tallies.iter_mut().filter(|tally| !tally.mark.is_empty()) {
                 tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
+                tally.list_mark = salt.keyed_hash("reactions", &[&tally.list_mark]).into();
             }
             AggregateBody { events: Vec::new(), tallies }
         })
@@ -397,6 +417,7 @@ impl CommandBuilder {
             body: Some(body),
             life: erasure_epoch,
             asked_ms: when.asked_at.0,
+            origin: self.origin.into(),
         };
         Ok(self.encode_command(Change::Person(change), when.proposed_at))
     }
@@ -459,59 +480,5 @@ fn anonymize_event(
             EventKind::Purchase => order_mark(salt, user.as_bytes(), event).to_vec(),
             _ => Vec::new(),
         },
-    }
-}
-
-/// Checks a command before it is proposed. The command must be well-formed, of a known version, and sealed
-/// under keys that this node has.
-///
-/// If a leader let a command under an unknown key into the log, every replica that lacks the key would stop.
-///
-/// # Errors
-/// [`CommandBuildError`].
-pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBuildError> {
-    match decode_command(command)?.change {
-        Some(Change::Person(change)) => {
-            let user = parse_user_key(&change.row_key)?;
-            let key = change.key.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
-            cipher.unwrap_data_key(&user, &key)?;
-        }
-        Some(Change::Aggregate(change)) => {
-            let salt = change.salt.ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
-            cipher.unwrap_salt(change.day, &salt)?;
-        }
-        Some(Change::Erase(change)) => {
-            let user = super::erase::check_erasure(&change)?;
-            let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
-            cipher.unwrap_marks_key(&user, &marks)?;
-        }
-        Some(
-            Change::Erased(_)
-            | Change::Expire(_)
-            | Change::DeskCase(_)
-            | Change::LogHead(_)
-            | Change::Census(_)
-            | Change::Statement(_)
-            | Change::HomeLearning(_),
-        ) => {}
-        None => return Err(CommandRefusal::unknown_change().into()),
-    }
-    Ok(())
-}
-
-/// Checks that the user may store more events. The number of stored events is estimated.
-fn check_room_for_events(reader: &RowReader, user: &UserKey) -> Result<(), CommandBuildError> {
-    let kinds = [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)];
-    let [rows, buckets] = kinds.map(|(kind, end)| {
-        let [from, to] = [0, end].map(|id| kind.user_part_key(user, &id.to_be_bytes()));
-        let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
-        reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)
-    });
-    match rows?.len() + buckets?.len() < SAMPLED_EVENTS_MAX {
-        true => Ok(()),
-        false => {
-            let reason = format!("about {EVENTS_MAX} events are stored, no more fit");
-            Err(CommandRefusal::limit_exceeded(reason).into())
-        }
     }
 }

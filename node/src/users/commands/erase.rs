@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_proto::store::{
-    ErasePerson, ErasedLearning, ErasureRow, NoteErased, SliceErasure, SlicesRow,
+    ErasePerson, ErasedLearning, ErasureRow, MergedRow, NoteErased, SliceErasure, SlicesRow,
+    TombstoneRow,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -18,10 +19,14 @@ use crate::users::rows::command_batch::CommandBatch;
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::users::rows::row_cipher::RowCipher;
 use crate::users::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
-use crate::users::rows::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
+use crate::users::rows::tombstone::{
+    ErasureRecord, PendingTombstone, find_departure, tombstone_key,
+};
 
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
 const MARKS_MAX: usize = 10_000;
+/// The most erasures of other ids that one row names. With more it would not fit.
+const LINKED_ERASURES_MAX: usize = 512;
 /// The number of bytes of the hashes in a command.
 const HASH_BYTES: usize = 32;
 
@@ -93,40 +98,81 @@ pub(in crate::users) fn apply(
                 earlier.is_some_and(|it| it.found != Some(false) || it.found_earlier);
         }
     }
+    let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     if let Some(writer) = opened {
-        let key_row = batch.get(&UsersRowKind::Key.user_row_key(&user));
-        row.epoch =
-            row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+        left_ms = skip_damaged(writer.read_consent(batch))?.flatten().map_or(0, |it| it.left_ms);
         check_no_later_choice(batch, &writer, asked_at)?;
-        row.learning = training_exposure(batch, &writer, change.learnable)?.into();
-        row.slices = pending_slices(batch, &writer)?;
+        describe_user(batch, &writer, change, &mut row)?;
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
     delete_user(batch, &user);
     let mut tombstone = tombstone.row().clone();
+    if batch.log_version() >= LogVersion::THIRTEENTH {
+        row.linked = change.linked.iter().take(LINKED_ERASURES_MAX).cloned().collect();
+        mark_departure(&mut tombstone, change, left_ms);
+    }
     if batch.log_version() >= LogVersion::NINTH {
         tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
         if let Some(receipt) = &change.earlier_receipt {
-            inherit_pending_slices(batch, receipt, &mut row.slices)?;
+            inherit_open_parts(batch, receipt, &mut row)?;
         }
     }
+    row.name = row.name.take().filter(|_| !row.slices.is_empty());
     batch.put_plain(tombstone_key(&user), &tombstone)?;
     batch.put_plain(receipt, &row)?;
     Ok(CommandOutcome::default())
 }
 
-/// Adds the domains that never confirmed an earlier erasure. Its answer may have been lost, and with it its id.
-fn inherit_pending_slices(
+/// Notes in the tombstone where the user has gone. A departure outlasts later erasures.
+fn mark_departure(tombstone: &mut TombstoneRow, change: &ErasePerson, left_ms: i64) {
+    let is_leaving = change.is_move && change.merged_into.is_none();
+    tombstone.left_ms = Some(if is_leaving { tombstone.asked_ms } else { left_ms });
+    tombstone.merged_into.clone_from(&change.merged_into);
+}
+
+/// Fills in what the report and the next training run must know of the erased rows.
+fn describe_user(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    change: &ErasePerson,
+    row: &mut ErasureRow,
+) -> Result<(), ApplyError> {
+    let key_row = batch.get(&writer.row_key(UsersRowKind::Key));
+    row.epoch = row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+    row.learning = training_exposure(batch, writer, change.learnable)?.into();
+    row.slices = pending_slices(batch, writer)?;
+    if batch.log_version() < LogVersion::THIRTEENTH {
+        return Ok(());
+    }
+    row.role = writer.role().into();
+    row.created_ms = writer.head.as_ref().map_or(0, |head| head.created_ms);
+    let merged = batch.get_sealed::<MergedRow>(&writer.key, &writer.row_key(UsersRowKind::Merged));
+    row.name = skip_damaged(merged)?.flatten().and_then(|merged| merged.name);
+    // The history of a merged guest lives on, so the next model does not lack it.
+    if change.merged_into.is_some() {
+        row.learning = ErasedLearning::No.into();
+    }
+    Ok(())
+}
+
+/// Takes over what an earlier erasure may still wait for. Its answer may have been lost, and with it its id. A domain
+/// that has confirmed is asked again, since its files may still hold the user.
+fn inherit_open_parts(
     batch: &CommandBatch<'_, '_>,
     earlier_receipt: &[u8],
-    slices: &mut Vec<SliceErasure>,
+    row: &mut ErasureRow,
 ) -> Result<(), ApplyError> {
-    let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(earlier_receipt))?;
-    for slice in earlier.into_iter().flat_map(|row| row.slices) {
-        if slice.erased_ms == 0 && slices.iter().all(|own| own.domain != slice.domain) {
-            slices.push(slice);
+    let earlier: ErasureRow =
+        batch.get_plain(&erasure_row_key(earlier_receipt))?.unwrap_or_default();
+    for slice in earlier.slices {
+        let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::THIRTEENTH;
+        if is_open && row.slices.iter().all(|own| own.domain != slice.domain) {
+            row.slices.push(SliceErasure { erased_ms: 0, ..slice });
         }
     }
+    row.name = row.name.take().or(earlier.name);
+    row.linked.extend(earlier.linked);
+    row.linked.truncate(LINKED_ERASURES_MAX);
     Ok(())
 }
 
@@ -211,6 +257,7 @@ pub(in crate::users) fn record_slice_erasure(
     let slice = row.slices.iter_mut().find(|s| s.domain == change.domain && s.erased_ms == 0);
     if let Some(slice) = slice {
         slice.erased_ms = now.0;
+        row.name = row.name.take().filter(|_| row.slices.iter().any(|it| it.erased_ms == 0));
         batch.put_plain(at, &row)?;
     }
     Ok(CommandOutcome::default())

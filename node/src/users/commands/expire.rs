@@ -2,8 +2,9 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PersonalizationToggle;
-use bailiwick_proto::store::{BlocksRow, Expire, ProfileRow, SaltRow, ScanRow};
+use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow, ScanRow};
 use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::types::LogVersion;
 
 use super::anonymous_events::delete_expired_marks;
 use super::apply::parse_user_key;
@@ -43,17 +44,13 @@ pub(super) fn apply(
     let mut progress = ExpiryProgress::default();
     for due in &change.users {
         let user = parse_user_key(&due.row_key)?;
-        let limits = RetentionLimits {
-            events_before_ms: due.events_before_ms,
-            unused_before_ms: due.unused_before_ms,
-        };
         if progress.read_events >= READ_EVENTS_MAX {
             progress.outcome.is_unfinished = true;
             break;
         }
         // A user who can't be read does not stop the others.
         batch.try_part(|batch| {
-            expire_user(batch, &user, (limits, now), change.is_reset, &mut progress)
+            expire_user(batch, &user, (due, now), change.is_reset, &mut progress)
         })?;
     }
     for key in &change.rows {
@@ -83,7 +80,7 @@ pub(super) fn apply(
 fn expire_user(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    (limits, now): (RetentionLimits, UnixMillis),
+    (due, now): (&ExpireUser, UnixMillis),
     is_reset: bool,
     progress: &mut ExpiryProgress,
 ) -> Result<(), ApplyError> {
@@ -92,12 +89,16 @@ fn expire_user(
         progress.read_events += writer.convert(batch, now)?;
         return writer.finish(batch).map(|()| progress.outcome.is_unfinished = true);
     };
+    let ExpireUser { events_before_ms, unused_before_ms, .. } = *due;
+    let limits = RetentionLimits { events_before_ms, unused_before_ms };
+    let keeps_only_wishes = batch.log_version() >= LogVersion::THIRTEENTH && !is_reset;
     // The user may have come back since the scan.
-    let is_unused = is_reset || head.is_unused(limits);
+    let is_unused =
+        is_reset || head.is_unused(limits) || keeps_only_wishes && head.has_outlived_facts();
     let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
-    if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer) {
+    if is_finished && is_unused && !is_reset && !has_lasting_wishes(batch, &writer, due) {
         writer.update_counters(batch, &Default::default())?;
         delete_user(batch, user);
         return Ok(());
@@ -107,11 +108,15 @@ fn expire_user(
         if let Some(head) = &mut writer.head {
             (head.profile, head.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
         }
+        if let Some(head) = writer.head.as_mut().filter(|_| keeps_only_wishes) {
+            (head.consent, head.facts) = head.list_wishes();
+            batch.delete(UsersRowKind::Merged.user_row_key(user));
+        }
     }
     if let Some(head) = writer.head.as_mut().filter(|head| head.has_expired_items(limits)) {
         head.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
         head.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        head.profile.older.clear();
+        head.expire_older_items(limits.unused_before_ms);
     }
     writer.finish(batch).map(|()| progress.outcome.is_unfinished |= !is_finished)
 }
@@ -158,18 +163,22 @@ fn expire_events(
     Ok(!is_due(head.oldest_ms))
 }
 
-/// Returns whether the user has a refusal, a switch, a block or a slice abroad. What can't be read counts as one.
-fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter) -> bool {
+/// Returns whether the user has a refusal, a switch or a block, or has moved away. What can't be read counts as one.
+fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &ExpireUser) -> bool {
+    let has_links = batch.log_version() >= LogVersion::THIRTEENTH;
     let is_lasting = |state: ConsentState| {
         [state.consent.meaning(), state.sensitive.meaning()].contains(&AnswerMeaning::Refuses)
             || state.toggle != PersonalizationToggle::Unset
+            || has_links && state.left_at.is_some()
     };
     let consent = writer.head.as_ref().and_then(|head| head.consent.as_ref());
+    let consent = consent.filter(|_| !(has_links && due.is_covered));
     let blocks = batch.stored_rows(&writer.row_key(UsersRowKind::Blocks));
     let mut blocks = blocks
         .iter()
         .map(|row| batch.cipher.open_row::<BlocksRow>(&writer.key, &row.key, &row.value));
+    // Each use of a slice is a use at home too, so the slice has expired by now. Earlier releases keep its note.
     consent.is_some_and(|row| ConsentState::from_row(row).map_or(true, is_lasting))
         || blocks.any(|row| row.map_or(true, |row| !row.blocks.is_empty()))
-        || batch.contains_key(&writer.row_key(UsersRowKind::Slices))
+        || !has_links && batch.contains_key(&writer.row_key(UsersRowKind::Slices))
 }

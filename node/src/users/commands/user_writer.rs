@@ -8,7 +8,10 @@ use std::collections::btree_map::Entry;
 
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{ConsentRow, DecisionFacts, FactsRow, KeyRow, ProfileRow, WrappedKey};
+use bailiwick_proto::store::{
+    ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, KeyRow, ProfileRow, TombstoneRow, UserRole,
+    WrappedKey,
+};
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 
@@ -18,12 +21,14 @@ use crate::users::rows::bucket::{
     bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket,
 };
 use crate::users::rows::command_batch::CommandBatch;
+use crate::users::rows::consent::ConsentState;
 use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
 use crate::users::rows::event::{UserEvent, event_row_key, hash_event_id};
 use crate::users::rows::head::UserHead;
 use crate::users::rows::outcome::ApplyError;
 use crate::users::rows::row_cipher::RowCipher;
 use crate::users::rows::schema::{FORMAT, UsersRowKind};
+use crate::users::rows::tombstone::{find_departure, tombstone_key};
 
 /// The events of a bucket that the command has read.
 #[derive(Default)]
@@ -41,6 +46,7 @@ pub(super) struct UserWriter {
     /// The head as it is stored.
     stored_head: Option<UserHead>,
     buckets: BTreeMap<u64, OpenBucket>,
+    origin: ChangeOrigin,
 }
 
 impl UserWriter {
@@ -60,6 +66,7 @@ impl UserWriter {
             stored_head: head.clone(),
             head,
             buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
         }))
     }
 
@@ -78,6 +85,7 @@ impl UserWriter {
             head: None,
             stored_head: None,
             buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
         })
     }
 
@@ -85,17 +93,43 @@ impl UserWriter {
     pub(super) fn open_or_create(
         batch: &mut CommandBatch<'_, '_>,
         user: &UserKey,
+        (proposed_key, origin): ((WrappedKey, DataKey), ChangeOrigin),
+        now: UnixMillis,
+    ) -> Result<Self, ApplyError> {
+        let mut writer = match Self::open(batch, user)? {
+            Some(mut stored) if batch.log_version() >= LogVersion::TENTH => {
+                stored.convert(batch, now).map(|_| stored)?
+            }
+            Some(stored) => stored,
+            None => Self::create(batch, user, proposed_key, now)?,
+        };
+        writer.origin = origin;
+        // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
+        let facts = writer.head.as_ref().and_then(|head| head.facts.as_ref());
+        let is_imported =
+            origin == ChangeOrigin::Import || facts.is_some_and(|it| it.stated_ms == 0);
+        let has_roles = batch.log_version() >= LogVersion::THIRTEENTH;
+        if is_imported && has_roles && writer.role() == UserRole::Open {
+            writer.put_role(UserRole::Account);
+        }
+        Ok(writer)
+    }
+
+    fn create(
+        batch: &mut CommandBatch<'_, '_>,
+        user: &UserKey,
         (wrapped_key, key): (WrappedKey, DataKey),
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
-        let has_heads = batch.log_version() >= LogVersion::TENTH;
-        if let Some(mut stored) = Self::open(batch, user)? {
-            if has_heads {
-                stored.convert(batch, now)?;
-            }
-            return Ok(stored);
+        let mut head = (batch.log_version() >= LogVersion::TENTH).then(UserHead::default);
+        if let Some(head) = head.as_mut().filter(|_| batch.log_version() >= LogVersion::THIRTEENTH)
+        {
+            // New rows don't bring back a user who has moved away.
+            let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
+            let left_at = tombstone.as_ref().and_then(find_departure);
+            head.consent = left_at.map(|_| ConsentState { left_at, ..Default::default() }.to_row());
+            head.created_ms = now.0;
         }
-        let head = has_heads.then(UserHead::default);
         let new = Self {
             user: *user,
             key,
@@ -103,6 +137,7 @@ impl UserWriter {
             head,
             stored_head: None,
             buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
         };
         let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
         batch.put_plain(new.row_key(UsersRowKind::Key), &row).map(|()| new)
@@ -142,7 +177,17 @@ impl UserWriter {
 
     /// Notes that the user did something at that time.
     pub(super) fn note_use(&mut self, at: UnixMillis) {
-        self.head.iter_mut().for_each(|head| head.used_ms = head.used_ms.max(Some(at.0)));
+        if let Some(head) = self.head.as_mut().filter(|_| self.origin != ChangeOrigin::Link) {
+            head.used_ms = head.used_ms.max(Some(at.0));
+        }
+    }
+
+    pub(super) fn role(&self) -> UserRole {
+        self.head.as_ref().map_or(UserRole::Open, |head| head.role)
+    }
+
+    pub(super) fn put_role(&mut self, role: UserRole) {
+        self.head.iter_mut().for_each(|head| head.role = role);
     }
 
     pub(super) fn read_consent(
@@ -345,7 +390,13 @@ impl UserWriter {
             }
         }
         head.drop_unlisted_counts();
-        head.date_older_items(self.stored_head.as_ref());
+        if batch.log_version() >= LogVersion::THIRTEENTH {
+            let events = self.buckets.values().flat_map(|bucket| &bucket.events);
+            let events = events.map(|event| (event.item.as_str(), event.at.0));
+            head.date_each_older_item(self.stored_head.as_ref(), events);
+        } else {
+            head.date_older_items(self.stored_head.as_ref());
+        }
         if Some(&head) == self.stored_head.as_ref() {
             return Ok(());
         }

@@ -5,9 +5,9 @@ use std::ops::Bound;
 use bailiwick_core::ids::{DomainId, IdError, UnixMillis};
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{self, ErasedLearning, ErasureRow};
+use bailiwick_proto::store::{self, ErasedLearning, ErasureRow, LinkedErasure, Sealed, UserRole};
 
-use super::{RowReader, UserReadError, read_tombstone, scan_all};
+use super::{ROWS_PER_PAGE, RowReader, UserReadError, read_tombstone};
 use crate::crypto::UserKey;
 use crate::users::rows::counters::day_of;
 use crate::users::rows::row_cipher::decode_row;
@@ -34,6 +34,10 @@ pub struct ErasureProgress {
     pub found: Option<bool>,
     /// True if an earlier erasure of the same user has found something.
     pub found_earlier: bool,
+    /// The sealed id of a merged user, while a slice is left.
+    pub name: Option<Sealed>,
+    /// The erasures of the person's other ids.
+    pub linked: Vec<LinkedErasure>,
 }
 
 /// Reads an erasure by the hash of its receipt's id. Returns `None` if the group has no such erasure.
@@ -48,13 +52,44 @@ pub fn read_erasure(
     row_to_progress(decode_row(&row)?).map(Some)
 }
 
-/// Reads all erasures of a group. One that can't be read is left out.
+/// Reads the erasures of a group that `is_wanted` accepts. One that can't be read is left out.
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn list_erasures(reader: &RowReader) -> Result<Vec<ErasureProgress>, UserReadError> {
-    let rows = scan_all(reader, &UsersRowKind::Erasure.prefix())?;
-    Ok(rows.iter().filter_map(|(_, row)| row_to_progress(decode_row(row).ok()?).ok()).collect())
+pub fn list_erasures(
+    reader: &RowReader,
+    is_wanted: impl Fn(&ErasureProgress) -> bool,
+) -> Result<Vec<ErasureProgress>, UserReadError> {
+    let mut found = Vec::new();
+    visit_erasures(reader, |row| found.extend(row_to_progress(row).ok().filter(&is_wanted)))?;
+    Ok(found)
+}
+
+/// Reads a page at a time, since each login leaves an erasure.
+fn visit_erasures(
+    reader: &RowReader,
+    mut visit: impl FnMut(ErasureRow),
+) -> Result<(), UserReadError> {
+    let (prefix, mut after) = (UsersRowKind::Erasure.prefix(), None::<bytes::Bytes>);
+    loop {
+        let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
+        page.iter().filter_map(|row| decode_row(&row.value).ok()).for_each(&mut visit);
+        match page.get(ROWS_PER_PAGE - 1) {
+            Some(last) => after = Some(last.key.clone()),
+            None => return Ok(()),
+        }
+    }
+}
+
+/// Reads the time of the request for the user's last erasure, also for one by a move or a merge.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_last_erasure(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<UnixMillis>, UserReadError> {
+    Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.asked_ms)))
 }
 
 fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
@@ -76,6 +111,8 @@ fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
         holder_hash: row.holder,
         found: row.found,
         found_earlier: row.found_earlier,
+        name: row.name,
+        linked: row.linked,
     })
 }
 
@@ -97,17 +134,42 @@ pub fn count_erased_since(
     since: UnixMillis,
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
-    for (_, value) in scan_all(reader, &UsersRowKind::Erasure.prefix())? {
-        let Ok(row) = decode_row::<ErasureRow>(&value) else { continue };
-        let count = match row.learning() {
-            _ if row.erased_ms <= since.0 => continue,
-            ErasedLearning::No => continue,
-            ErasedLearning::Perhaps => &mut found.maybe_trained_on,
-            ErasedLearning::Yes => &mut found.trained_on,
+    visit_erasures(reader, |row| {
+        if row.erased_ms > since.0 {
+            let weight = weigh_departure(row.role(), UnixMillis(row.created_ms), since);
+            found.count_user(row.learning().min(weight));
+        }
+    })?;
+    Ok(found)
+}
+
+impl ErasureCounts {
+    /// Counts one user who has gone.
+    pub fn count_user(&mut self, learning: ErasedLearning) {
+        let count = match learning {
+            ErasedLearning::No => return,
+            ErasedLearning::Perhaps => &mut self.maybe_trained_on,
+            ErasedLearning::Yes => &mut self.trained_on,
         };
         *count = count.saturating_add(1);
     }
-    Ok(found)
+}
+
+/// Returns whether a user who goes can have been one more person of the model that was learned at `learned_at`. A guest
+/// is no further person. A younger account may hold the history of an older guest.
+#[must_use]
+pub fn weigh_departure(
+    role: UserRole,
+    created_at: UnixMillis,
+    learned_at: UnixMillis,
+) -> ErasedLearning {
+    let is_younger = created_at > learned_at;
+    match role {
+        UserRole::Open | UserRole::Guest if is_younger => ErasedLearning::No,
+        UserRole::Account if is_younger => ErasedLearning::Perhaps,
+        UserRole::Guest => ErasedLearning::Perhaps,
+        UserRole::Open | UserRole::Account => ErasedLearning::Yes,
+    }
 }
 
 /// Returns whether the marks that an erasure at the time `erased` left are gone. They stand under the day after it.

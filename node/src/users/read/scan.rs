@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bailiwick_core::pinned::Pinned;
-use bailiwick_proto::store::{Expire, ScanRow};
+use bailiwick_proto::store::{Expire, ScanRow, UserRole};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;
 
@@ -95,21 +95,39 @@ impl ScannedUser<'_> {
         self.rows.head.is_due(limits)
     }
 
-    /// Reads all events, and counts what an expiry would delete.
+    /// Returns whether the user is a guest whose rows are past their time.
+    #[must_use]
+    pub fn is_unused_guest(&self, limits: RetentionLimits) -> bool {
+        self.rows.head.role == UserRole::Guest && self.rows.head.is_unused(limits)
+    }
+
+    /// Reads all events, and counts what an expiry by `limits` would delete, and one by `spared` would not.
     ///
     /// # Errors
     /// [`UserReadError`].
-    pub fn count_due(self, limits: RetentionLimits) -> Result<DueData, UserReadError> {
+    pub fn count_due(
+        self,
+        limits: RetentionLimits,
+        spared: RetentionLimits,
+    ) -> Result<DueData, UserReadError> {
         let head = &self.rows.head;
         let chosen_ms =
             head.consent.as_ref().map(|row| row.changed_ms).filter(|_| head.has_event_rows);
-        let (mut used_ms, mut all, mut older) = (head.used_ms.or(chosen_ms), 0, 0);
+        let (mut used_ms, mut all) = (head.used_ms.or(chosen_ms), 0);
+        let (mut older, mut older_spared) = (0, 0);
         EventReader::from_rows(self.rows).visit_all(|event| {
             (used_ms, all) = (used_ms.max(Some(event.at.0)), all + 1);
             older += u64::from(event.at.0 < limits.events_before_ms);
+            older_spared += u64::from(event.at.0 < spared.events_before_ms);
         })?;
-        let is_unused = used_ms.is_some_and(|used_ms| used_ms < limits.unused_before_ms);
-        Ok(DueData { events: if is_unused { all } else { older }, profiles: is_unused.into() })
+        let [due, spared] = [(limits, older), (spared, older_spared)].map(|(limits, older)| {
+            let is_unused = used_ms.is_some_and(|used_ms| used_ms < limits.unused_before_ms);
+            DueData { events: if is_unused { all } else { older }, profiles: is_unused.into() }
+        });
+        Ok(DueData {
+            events: due.events.saturating_sub(spared.events),
+            profiles: due.profiles.saturating_sub(spared.profiles),
+        })
     }
 }
 

@@ -6,11 +6,12 @@ use bailiwick_core::policy::{
     ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
 };
 use bailiwick_proto::store::{ConsentChange, ConsentRow, InterestsRow};
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::outcome::CommandRefusal;
 use super::schema::{FORMAT, ROW_BYTES_MAX};
-use crate::users::{AnswerMeaning, KnownUser, UserAnswer as _, UserClaim};
+use crate::users::{AnswerMeaning, KnownUser, UserAnswer, UserClaim};
 
 /// The current choices of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +85,19 @@ impl ConsentState {
         }
     }
 
+    /// Returns the switch by which requests are decided. A former home hears of no refusal, so there it is off.
+    #[must_use]
+    pub fn toggle_in_force(&self) -> PersonalizationToggle {
+        if self.left_at.is_some() { PersonalizationToggle::Off } else { self.toggle }
+    }
+
+    /// Returns whether one of the answers permits something.
+    #[must_use]
+    pub fn has_permission(&self) -> bool {
+        [self.consent.meaning(), self.sensitive.meaning(), self.toggle.meaning()]
+            .contains(&AnswerMeaning::Permits)
+    }
+
     /// Returns the state after `patch`. A patch that changes nothing keeps the revision.
     ///
     /// # Errors
@@ -91,14 +105,18 @@ impl ConsentState {
     pub(in crate::users) fn apply_patch(
         &self,
         patch: &ConsentPatch,
-        revision: u64,
+        (revision, version): (u64, LogVersion),
         changed_at: UnixMillis,
     ) -> Result<Self, CommandRefusal> {
         // An edge whose clock is ahead must not block later changes at other edges.
         let asked_at =
             if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
         let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
-        let after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
+        let mut after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
+        // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
+        if version < LogVersion::THIRTEENTH && patch.merged.is_none() {
+            after.left_at = self.left_at.filter(|_| patch.consent.is_none());
+        }
         let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
         let is_same = effect(&after) == effect(self);
         Ok(if is_same { after } else { Self { revision, changed_at, ..after } })
@@ -108,9 +126,9 @@ impl ConsentState {
     #[must_use]
     pub fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
         (merged != self).then(|| ConsentPatch {
-            consent: Some(merged.consent),
+            consent: Some(merged.consent).filter(|new| *new != self.consent),
             sensitive: Some(merged.sensitive).filter(|new| *new != self.sensitive),
-            toggle: Some(merged.toggle),
+            toggle: Some(merged.toggle).filter(|new| *new != self.toggle),
             asked_at: merged.asked_at.max(crate::users::BEFORE_ANY_CHOICE),
             merged: Some((merged.answered_at, merged.left_at)),
         })
@@ -138,6 +156,17 @@ pub struct ConsentPatch {
 }
 
 impl ConsentPatch {
+    /// Returns whether the patch permits something.
+    #[must_use]
+    pub fn has_permission(&self) -> bool {
+        let meanings = [
+            self.consent.map(UserAnswer::meaning),
+            self.sensitive.map(UserAnswer::meaning),
+            self.toggle.map(UserAnswer::meaning),
+        ];
+        meanings.contains(&Some(AnswerMeaning::Permits))
+    }
+
     pub(in crate::users) fn from_change(change: &ConsentChange) -> Result<Self, CommandRefusal> {
         let bad = |error: ParseEnumError| CommandRefusal::malformed(error.to_string());
         let patch = Self {

@@ -5,7 +5,7 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, ClosedEnum as _, GlobalPrivacyControl, ParseEnumError, RequestFacts,
     Service,
 };
-use bailiwick_proto::store::DecisionFacts;
+use bailiwick_proto::store::{DecisionFacts, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::consent::ConsentState;
@@ -98,7 +98,7 @@ impl StoredRequestFacts {
             age_band: self.age_band,
             age_assurance: self.age_assurance,
             consent: consent.consent,
-            toggle: consent.toggle,
+            toggle: consent.toggle_in_force(),
             gpc: self.gpc,
             sensitive_consent: consent.sensitive,
             ..RequestFacts::anonymous(self.service)
@@ -108,7 +108,7 @@ impl StoredRequestFacts {
 
 /// Returns the stored facts after a command that states some.
 pub(in crate::users) fn merge_facts(
-    stored: Option<&DecisionFacts>,
+    (stored, role): (Option<&DecisionFacts>, UserRole),
     facts: &DecisionFacts,
     log_version: LogVersion,
     now: UnixMillis,
@@ -119,7 +119,7 @@ pub(in crate::users) fn merge_facts(
         return Ok(Some(DecisionFacts { stated_ms: 0, ..facts.clone() }));
     }
     stated.stated_at = stated.stated_at.min(now);
-    let known = KnownUser { facts: stored.map(parse).transpose()?, ..KnownUser::default() };
+    let known = KnownUser { facts: stored.map(parse).transpose()?, role, ..KnownUser::default() };
     Ok(known.merge(UserClaim::Token(&stated))?.facts.map(|merged| merged.to_proto()))
 }
 

@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bailiwick_core::policy::AgeBand;
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow,
+    ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow, UserRole,
 };
 
+use super::consent::ConsentState;
 use super::event::EventKind;
 use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
 use super::schema::FORMAT;
+use crate::users::UserAnswer as _;
 
 const KIND_BITS: u64 = 0x0f;
 const IS_BOUGHT_AGAIN: u64 = 0x10;
@@ -39,6 +43,10 @@ pub(in crate::users) struct UserHead {
     pub(in crate::users) has_event_rows: bool,
     pub(in crate::users) converted_upto: Option<Vec<u8>>,
     pub(in crate::users) older_ms: Option<i64>,
+    /// The day of each older item of the profile. Empty for a reader, and before log version 13.
+    pub(in crate::users) older_days: Vec<i64>,
+    pub(in crate::users) role: UserRole,
+    pub(in crate::users) created_ms: i64,
 }
 
 impl UserHead {
@@ -54,8 +62,71 @@ impl UserHead {
     pub(in crate::users) fn is_due(&self, limits: RetentionLimits) -> bool {
         self.has_event_rows
             || self.is_unused(limits)
+            || self.has_outlived_facts()
             || self.oldest_ms.is_some_and(|oldest_ms| oldest_ms < limits.events_before_ms)
             || self.has_expired_items(limits)
+    }
+
+    /// Returns whether an earlier release has ended the profile, and has kept a consent or an age.
+    pub(in crate::users) fn has_outlived_facts(&self) -> bool {
+        self.used_ms.is_none() && self.list_wishes() != (self.consent.clone(), self.facts.clone())
+    }
+
+    /// Returns the choices and facts that outlast a profile: refusals, the switch, the opt-out signal and the home.
+    pub(in crate::users) fn list_wishes(&self) -> (Option<ConsentRow>, Option<DecisionFacts>) {
+        let consent = self.consent.as_ref().map(|row| match ConsentState::from_row(row) {
+            Ok(state) => ConsentRow {
+                consent: state.consent.without_permission().to_string(),
+                sensitive: state.sensitive.without_permission().to_string(),
+                ..row.clone()
+            },
+            Err(_) => row.clone(),
+        });
+        let facts = self.facts.as_ref().map(|facts| DecisionFacts {
+            location: facts.home.clone(),
+            age_band: AgeBand::Unknown.to_string(),
+            age_assurance: None,
+            ..facts.clone()
+        });
+        (consent, facts)
+    }
+
+    /// Lists the older items, each with a time that is not after its last event.
+    fn list_older_items(&self) -> impl Iterator<Item = (&str, i64)> {
+        let times = self.older_days.iter().map(|day| day * DAY_MS);
+        let times = times.chain(std::iter::repeat(self.older_ms.unwrap_or_default()));
+        self.profile.older.iter().map(String::as_str).zip(times)
+    }
+
+    pub(in crate::users) fn expire_older_items(&mut self, before_ms: i64) {
+        let kept = self.list_older_items().filter(|(_, at_ms)| *at_ms >= before_ms);
+        self.profile.older = kept.map(|(item, _)| item.to_owned()).collect();
+    }
+
+    /// Gives each older item its day, by the head `before` or by one of the command's `events`.
+    pub(in crate::users) fn date_each_older_item<'a>(
+        &mut self,
+        before: Option<&'a Self>,
+        events: impl Iterator<Item = (&'a str, i64)>,
+    ) {
+        let is_dated = self.older_days.len() == self.profile.older.len();
+        if is_dated && before.is_some_and(|before| before.profile.older == self.profile.older) {
+            return;
+        }
+        self.date_older_items(before);
+        let entries = before.into_iter().flat_map(Self::entries);
+        let known = before.into_iter().flat_map(Self::list_older_items);
+        let mut newest = BTreeMap::new();
+        for (item, at_ms) in
+            entries.map(|it| (it.item.as_str(), it.at_ms)).chain(known).chain(events)
+        {
+            let known_ms = newest.entry(item).or_insert(at_ms);
+            *known_ms = at_ms.max(*known_ms);
+        }
+        let find_time = |item: &String| newest.get(item.as_str()).copied().or(self.older_ms);
+        let times = self.profile.older.iter().map(|item| find_time(item).unwrap_or_default());
+        self.older_days = times.map(|at_ms| at_ms.div_euclid(DAY_MS)).collect();
+        self.older_ms = self.older_days.iter().min().map(|day| day * DAY_MS);
     }
 
     pub(in crate::users) fn has_expired_items(&self, limits: RetentionLimits) -> bool {
@@ -90,6 +161,8 @@ impl UserHead {
             has_event_rows: self.has_event_rows,
             converted_upto: self.converted_upto.clone(),
             older_ms: self.older_ms,
+            role: self.role.into(),
+            created_ms: self.created_ms,
         }
     }
 
@@ -101,6 +174,7 @@ impl UserHead {
             times: times_to_steps(entries().map(|entry| entry.at_ms)),
             weights: entries().map(|entry| entry.weight).collect(),
             bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
+            older_days: times_to_steps(self.older_days.iter().copied()),
             ..PackedProfile::default()
         };
         for entry in entries() {
@@ -117,8 +191,9 @@ impl UserHead {
         packed
     }
 
-    /// Returns the head of a row, or `None` if it is malformed. Only a writer needs the counted days.
+    /// Returns the head of a row, or `None` if it is malformed. Only a writer needs the days of counts and older items.
     pub(in crate::users) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
+        let role = row.role();
         let (packed, mut counted_days) = (row.profile.unwrap_or_default(), BTreeMap::new());
         let (items, mut bought) = (&mut &packed.items[..], packed.bought_ms.iter().copied());
         let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
@@ -159,6 +234,7 @@ impl UserHead {
             has_event_rows,
             converted_upto,
             older_ms,
+            created_ms,
             ..
         } = row;
         Some(Self {
@@ -173,6 +249,9 @@ impl UserHead {
             has_event_rows,
             converted_upto,
             older_ms,
+            older_days: steps_to_times(if has_counts { &packed.older_days } else { &[] }).collect(),
+            role,
+            created_ms,
         })
     }
 }

@@ -277,9 +277,10 @@ roots! {
 /// Returns whether a row that belongs to no living user is past its time.
 pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
     match UsersRowKind::from_key(key) {
-        Some(UsersRowKind::Tombstone) => {
-            decode_row(value).is_ok_and(|row: TombstoneRow| row.erased_ms < limits.traces_before_ms)
-        }
+        // A backend may keep an old address for ever. So the tombstone of a move stays until the user is erased.
+        Some(UsersRowKind::Tombstone) => decode_row(value).is_ok_and(|row: TombstoneRow| {
+            row.erased_ms < limits.traces_before_ms && row.left_ms != Some(row.asked_ms)
+        }),
         Some(UsersRowKind::Erasure) => {
             decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
         }

@@ -25,6 +25,13 @@ pub(in crate::users) fn tombstone_key(user: &UserKey) -> Vec<u8> {
     UsersRowKind::Tombstone.user_row_key(user)
 }
 
+/// Returns the time at which a user without rows moved away. Before log version 13, a move shows only as an erasure
+/// that the user did not ask for.
+pub(in crate::users) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
+    let unwished_ms = row.wished_ms.filter(|ms| *ms != row.asked_ms).map(|_| row.asked_ms);
+    row.left_ms.or(unwished_ms).filter(|ms| *ms > 0).map(UnixMillis)
+}
+
 /// The record of a user's last erasure. It is empty for a user who was never erased.
 #[derive(Default)]
 pub(in crate::users) struct ErasureRecord {
@@ -146,8 +153,7 @@ impl PendingTombstone {
             erased_ms: erased_at.0,
             life: erasure_epoch,
             marks: Some(wrapped),
-            wished_ms: None,
-            refused_index: 0,
+            ..TombstoneRow::default()
         };
         Ok(Self { row, marks_key: marks })
     }

@@ -66,7 +66,7 @@ fn but_for_traces(replica: &UsersReplica) -> Vec<KeyValue> {
 }
 
 #[test]
-fn a_later_erasure_takes_over_the_domains_that_have_not_confirmed() {
+fn a_later_erasure_asks_the_domains_of_the_earlier_one() {
     let (mut replica, user, us) = (UsersReplica::new(), test_user_key("p0"), "us".parse().unwrap());
     replica
         .apply(replica.builder.record_slice(&replica.reader(), &user, &us, NOW).unwrap())
@@ -78,7 +78,7 @@ fn a_later_erasure_takes_over_the_domains_that_have_not_confirmed() {
     };
     assert_eq!([erase(&mut replica, 1), erase(&mut replica, 2)], [1, 1]);
     replica.apply(replica.builder.record_slice_erasure(&[2; 32], &us, NOW)).unwrap();
-    assert_eq!(erase(&mut replica, 3), 0);
+    assert_eq!(erase(&mut replica, 3), 1, "the files there may still hold the user");
 }
 
 /// Stores every kind of data of a user.

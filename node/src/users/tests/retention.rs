@@ -7,19 +7,26 @@ use bailiwick_proto::validate::UndoTarget;
 use super::erasure::a_whole_life;
 use super::*;
 
-const KEEP_ALL: RetentionLimits = RetentionLimits { events_before_ms: 0, unused_before_ms: 0 };
+pub(super) const KEEP_ALL: RetentionLimits =
+    RetentionLimits { events_before_ms: 0, unused_before_ms: 0 };
 
-fn days_ago(days: i64) -> UnixMillis {
+pub(super) fn days_ago(days: i64) -> UnixMillis {
     NOW.plus_ms(-days * DAY_MS)
 }
 
-/// Repeats an expiry until it is finished. Returns the number of commands.
-fn expire(replica: &mut UsersReplica, subjects: &[&str], limits: RetentionLimits) -> usize {
+/// Repeats an expiry until it is finished. Returns the number of commands. A name that begins with `covered` is that of
+/// a guest whose account has its refusals.
+pub(super) fn expire(
+    replica: &mut UsersReplica,
+    subjects: &[&str],
+    limits: RetentionLimits,
+) -> usize {
     let RetentionLimits { events_before_ms, unused_before_ms } = limits;
     let mut users = Vec::from_iter(subjects.iter().map(|subject| ExpireUser {
         row_key: test_user_key(subject).as_bytes().into(),
         events_before_ms,
         unused_before_ms,
+        is_covered: subject.starts_with("covered"),
     }));
     users.sort_by(|one, other| one.row_key.cmp(&other.row_key));
     let command = replica.builder.expire(Expire { users, ..Expire::default() }, NOW);

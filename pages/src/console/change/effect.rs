@@ -8,6 +8,20 @@ use crate::console::parts::{render_named_variant, render_table};
 /// A longer list of cases begins folded.
 const OPEN_CASES_MAX: usize = 5;
 
+/// Says how much the draft's shorter times would delete. `None` if they delete nothing.
+#[must_use]
+pub fn describe_expiring(effect: &v1::DraftEffect) -> Option<String> {
+    let Some(v1::ExpiringData { events, profiles, is_estimate }) = effect.expiring else {
+        return Some("The data that shorter times would delete could not be counted.".into());
+    };
+    let about = if is_estimate { "About " } else { "" };
+    (events > 0 || profiles > 0).then(|| {
+        format!(
+            "{about}{events} events and {profiles} unused profiles would expire after the second approval. That can't be taken back."
+        )
+    })
+}
+
 /// Renders a part of the draft's page. It comes on its own, since the replay can take seconds.
 #[must_use]
 pub fn render_effect(effect: &v1::DraftEffect) -> String {
@@ -24,6 +38,9 @@ pub fn render_effect(effect: &v1::DraftEffect) -> String {
                     (effect.changed_cases.len())
                 } " of " (effect.cases) " worked cases change, as of " (effect.as_of)
             }
+        }
+        @if let Some(warning) = describe_expiring(effect) {
+            p.alert { (warning) }
         }
         p.muted { "Groups of fewer than " code { "k_min" } " users are left out." }
         @if !effect.incomplete_nodes.is_empty() {

@@ -167,10 +167,14 @@ fn who_may_not_be_learned_from_leaves_no_trace() {
     assert_eq!(share(&read(&replica)), expected, "withdrawn, and still learned from");
 }
 
+/// The served model is younger than the users, and they leave after it.
+const LEARNED_AT: UnixMillis = UnixMillis(NOW.0 + 100);
+const LEFT_AT: UnixMillis = UnixMillis(NOW.0 + 200);
+
 /// Two models must not differ only by the few users who withdrew between them.
 #[test]
 fn who_leaves_is_not_the_only_one_missing() {
-    let since = Some(UnixMillis(NOW.0 - 500));
+    let since = Some(LEARNED_AT);
     let count = |replica: &UsersReplica, run: &[u8], since, least| {
         read_by(
             replica,
@@ -183,7 +187,7 @@ fn who_leaves_is_not_the_only_one_missing() {
     let mut replica = adults();
     assert_eq!(count(&replica, b"run", since, 10), 30, "nobody left");
     let (reader, one) = (replica.reader(), test_user_key("adult-3"));
-    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), NOW);
+    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
     replica.apply(gone.unwrap()).unwrap();
     assert_eq!(count(&replica, b"run", since, 10), 20, "nine others are missing too");
     assert_eq!(count(&replica, b"run", since, 1), 29, "one is enough");
@@ -236,7 +240,7 @@ fn who_is_erased_leaves_no_trace() {
 /// Two models do not reveal it either. Others are missing together with an erased user, as with one who withdrew.
 #[test]
 fn who_is_erased_is_not_the_only_one_missing() {
-    let since = Some(UnixMillis(NOW.0 - 500));
+    let since = Some(LEARNED_AT);
     let count = |replica: &UsersReplica, since, least| {
         read_by(
             replica,
@@ -247,22 +251,22 @@ fn who_is_erased_is_not_the_only_one_missing() {
         .user_count()
     };
     let mut replica = adults();
-    erase(&mut replica, "nobody", 1, false, NOW);
+    erase(&mut replica, "nobody", 1, false, LEFT_AT);
     assert_eq!(count(&replica, since, 10), 30, "who took nothing was in no model");
-    erase(&mut replica, "adult-3", 2, true, NOW);
+    erase(&mut replica, "adult-3", 2, true, LEFT_AT);
     assert_eq!(count(&replica, since, 10), 20, "nine others are missing too");
     assert_eq!(count(&replica, since, 1), 29, "one is enough");
     assert_eq!(count(&replica, None, 10), 29, "there is no model before");
-    assert_eq!(count(&replica, Some(NOW), 10), 29, "it was before the model was learned");
+    assert_eq!(count(&replica, Some(LEFT_AT), 10), 29, "it was before the model was learned");
     // Together with one user who withdrew, two are missing.
     let (reader, one) = (replica.reader(), test_user_key("adult-4"));
-    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), NOW);
+    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
     replica.apply(gone.unwrap()).unwrap();
     assert_eq!(count(&replica, since, 10), 20, "eight others are missing too");
     // A user who withdrew before the erasure may have been in the model. So others must be missing, but this user
     // does not count towards the minimum.
     let mut replica = adults();
-    erase(&mut replica, "adult-5", 3, false, NOW);
+    erase(&mut replica, "adult-5", 3, false, LEFT_AT);
     assert_eq!(count(&replica, since, 10), 19, "ten others are missing too");
 }
 

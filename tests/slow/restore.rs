@@ -1,0 +1,100 @@
+//! A cluster comes back from a backup that lacks its last erasure.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use bailiwick_proto::v1;
+use bailiwick_tests::cluster::Cluster;
+use bailiwick_tests::person::TestUser;
+use bailiwick_tests::wait::eventually;
+use bytes::Bytes;
+use http::Method;
+use serde_json::json;
+
+use crate::BINARY;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Runs an operator's command, and returns the last line that it prints.
+fn operate(cluster: &Cluster, words: &str) -> String {
+    let output = Command::new(BINARY)
+        .args(words.split(' '))
+        .arg("--dir")
+        .arg(cluster.state_dir())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{words}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().lines().last().unwrap_or_default().to_owned()
+}
+
+/// Copies a folder over another. A running node may rename its unfinished files meanwhile.
+fn copy_folder(from: &Path, to: &Path) {
+    let _ = std::fs::remove_dir_all(to);
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().flatten() {
+        match entry.path().is_dir() {
+            true => copy_folder(&entry.path(), &to.join(entry.file_name())),
+            false => drop(std::fs::copy(entry.path(), to.join(entry.file_name()))),
+        }
+    }
+}
+
+async fn count_events_in_eu(user: &TestUser<'_>) -> usize {
+    user.client_at("eu")
+        .get::<v1::ExportResponse>("/v1/me/export/local")
+        .await
+        .unwrap()
+        .events
+        .len()
+}
+
+async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
+    let look = || async {
+        let report: v1::Erasure = user
+            .client_at("us")
+            .get(&format!("/v1/erasures/{id}"))
+            .await
+            .map_err(|it| it.to_string())?;
+        assert!(!report.slices[0].clean, "no file of eu was rewritten");
+        report.slices[0].done.then_some(()).ok_or(format!("{:?}", report.slices))
+    };
+    eventually("eu has erased the slice", PATIENCE, look).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
+    let [backup, early] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (folder, eu) = (backup.path().to_str().unwrap(), backup.path().join("eu"));
+    let mut cluster = Cluster::start_with_flags(BINARY, &["--backup", folder]);
+    let joe = TestUser::new(&cluster, "joe", "US-CA");
+    let joe = joe
+        .clone()
+        .with_receipt(joe.set_consent(json!({"consent": "granted"})).await.receipt.as_ref());
+    let send_like = || async {
+        joe.send_events("eu", &json!([{"id": "1", "kind": "like", "item": "a"}])).await?;
+        (count_events_in_eu(&joe).await == 1).then_some(()).ok_or("not yet".to_owned())
+    };
+    eventually("the slice has the like", PATIENCE, send_like).await;
+    let key = operate(&cluster, "key create shop --domain eu");
+    operate(&cluster, "backup now");
+    operate(&cluster, "key revoke shop");
+    copy_folder(&eu, early.path());
+    let erased = joe.client_at("us").send(Method::DELETE, "/v1/me", Bytes::new()).await.unwrap();
+    let receipt: v1::ErasureReceipt = serde_json::from_slice(&erased.body).unwrap();
+    wait_for_slice(&joe, &receipt.id).await;
+    operate(&cluster, "backup now --domain us");
+    cluster.stop();
+    copy_folder(early.path(), &eu);
+    std::fs::write(eu.join("decisions/.DS_Store"), "").unwrap();
+    std::fs::create_dir(eu.join("decisions/@eaDir")).unwrap();
+
+    let cluster = Cluster::start_with_flags(BINARY, &["--restore", folder]);
+    let backend = cluster.anonymous_client("eu").with_token(&key).unwrap();
+    let refusal = backend.send(Method::POST, "/v1/recommendations", "{}".into()).await.unwrap();
+    assert_eq!(refusal.status.as_u16(), 401);
+    let joe = TestUser::new(&cluster, "joe", "US-CA");
+    assert_eq!(count_events_in_eu(&joe).await, 1);
+    wait_for_slice(&joe, &receipt.id).await;
+    assert_eq!(count_events_in_eu(&joe).await, 0);
+}
