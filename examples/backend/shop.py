@@ -40,8 +40,9 @@ def show_row(user: User) -> tuple[str, str]:
 
 def send_mails(client: Client, customers: dict[str, str]) -> None:
     request = RecommendRequest(limit=2, purpose="notification", local_hour=9)
+    # State an age only if you know it. A stored child's age holds either way.
     entries = (
-        BatchRequestEntry(user=name, home=home, age_band="18+", request=request)
+        BatchRequestEntry(user=name, home=home, request=request)
         for name, home in customers.items()
     )
     for entry, slate in client.recommend_many(entries):

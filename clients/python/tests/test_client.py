@@ -158,6 +158,30 @@ def test_retries_wait_and_keep_the_event_ids(sleeps):
     assert len(sleeps) == 2 and sleeps[0] > 0.7
 
 
+def test_an_erasure_with_an_unknown_outcome_is_not_repeated():
+    cluster = FakeCluster(fail(503, "unavailable"), fail(504, "uncertain"))
+    with pytest.raises(bailiwick.UncertainError):
+        cluster.connect().for_user("ann", home="DE").erase()
+    assert len(cluster.requests) == 2
+
+
+def test_a_token_s_user_passes_the_opt_out_signal_on():
+    cluster = FakeCluster(SLATE)
+    cluster.connect(key=None).for_token("token", gpc=True).recommend()
+    assert cluster.requests[0].headers["Sec-GPC"] == "1"
+
+
+def test_a_batch_with_too_many_bytes_is_halved():
+    def answer(request):
+        count = len(json.loads(request.content)["requests"])
+        refusal = fail(400, "invalid", field="requests")
+        return refusal(request) if count > 2 else {"answers": [SLATE] * count}
+
+    entries = [BatchRequestEntry(user=name, home="DE") for name in "abcde"]
+    found = FakeCluster(answer).connect().recommend_many(entries)
+    assert [entry for entry, _ in found] == entries
+
+
 def test_one_unknown_outcome_makes_the_call_uncertain():
     cluster = FakeCluster(fail(504, "uncertain"), fail(503, "unavailable"))
     with pytest.raises(bailiwick.UncertainError):

@@ -1,7 +1,9 @@
 """The installed package, the example and the manual, against the cluster that $BAILIWICK starts."""
 
+import multiprocessing
 import os
 import re
+import socket
 import subprocess
 import sys
 import time
@@ -9,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+import httpx
 import pytest
 
 from bailiwick import Client, InvalidError, RefusedError, UnauthenticatedError
@@ -103,6 +106,38 @@ def test_events_from_many_threads_count_once(client):
         answers = list(threads.map(user.record_events, [events] * 4))
     assert sum(answer.accepted for answer in answers) == 5
     assert len(export.sync(client=user.api).events) == 5
+
+
+def test_forked_processes_share_no_connection(client):
+    def list_ports():
+        answer = client._transport.pool.http.send(httpx.Request("GET", f"{url}/v1/edges"))
+        return answer.extensions["network_stream"].get_extra_info("client_addr")
+
+    url, context = client._transport.pool.list_nearest()[0], multiprocessing.get_context("fork")
+    parent, found = list_ports(), context.Queue()
+    child = context.Process(target=lambda: found.put(list_ports()))
+    child.start()
+    assert found.get(timeout=60) != parent == list_ports()
+    child.join()
+
+
+@pytest.mark.parametrize("variable", ["HTTP_PROXY", "ALL_PROXY"])
+def test_no_proxy_gets_a_key_in_clear_text(cluster, key, monkeypatch, variable):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        monkeypatch.setenv(variable, f"http://127.0.0.1:{closed.getsockname()[1]}")
+        for name in ("NO_PROXY", "no_proxy", variable.lower()):
+            monkeypatch.delenv(name, raising=False)
+        with Client(cluster.eu, key, timeout_s=20) as client:
+            assert client.for_user("hans", home="DE").get_consent().consent == "none"
+
+
+def test_two_keys_move_a_user(cluster, client):
+    with Client(cluster.us, cluster.create_key("mover", "--domain", "us"), timeout_s=20) as us:
+        former = us.for_user("ida", home="US-TX")
+        former.put_consent("refused")
+        moved = client.for_user("ida", home="DE").move_from(former)
+    assert moved.done and moved.consent.consent == "refused"
 
 
 def test_a_batch_names_an_erased_user(client):

@@ -13,8 +13,7 @@ const SLOW_TIMEOUT_MS = 65_000;
 
 const HOME_ROUTES = /^\/v1\/(events|me|erasures)\b/;
 const QUICK_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/consent)(\?|$)/;
-/** The routes that may be sent again after an unknown outcome, beside every `GET`. */
-const REPEATABLE_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/(consent|merge|move))\b/;
+const REPEATABLE_POSTS = /^\/v1\/(recommendations|events|tokens|me\/(merge|move))\b/;
 
 interface Answer {
   response: Response;
@@ -28,6 +27,7 @@ export class Transport {
   readonly #fetch: typeof fetch;
   readonly #keyHeaders?: [string, string][];
   readonly #tokens?: TokenCache;
+  readonly #hasGpc: boolean;
 
   constructor({ edges, key, token, user, fetch: send = fetch }: ClientOptions) {
     if (key && token) throw new TypeError("key and token are both set, a client takes one of them");
@@ -36,6 +36,7 @@ export class Transport {
     this.edges = new EdgeDirectory(edges, this.#fetch, !key);
     if (key) this.#keyHeaders = buildKeyHeaders(key, user);
     if (token) this.#tokens = new TokenCache(token, user?.id);
+    this.#hasGpc = user?.gpc === true;
   }
 
   /** Returns the JSON of a successful answer. Unlike `forward`, it starts at once, as a closing page needs it to. */
@@ -56,7 +57,6 @@ export class Transport {
   }
 
   async #send(path: string, init: RequestInit): Promise<Answer> {
-    const isRepeatable = init.method === "GET" || REPEATABLE_ROUTES.test(path);
     for (let tries = 1; ; tries++) {
       let answer, error;
       try {
@@ -66,7 +66,7 @@ export class Transport {
       } catch (thrown) {
         error = thrown;
       }
-      const isSafe = isRepeatable || !hasKind(error, "uncertain");
+      const isSafe = isRepeatable(init.method, path) || !hasKind(error, "uncertain");
       const waitMs = isTransient(error) && isSafe ? chooseWaitMs(error, tries) : Infinity;
       if (tries < TRIES_MAX && waitMs <= WAIT_MS_MAX) await new Promise((resolve) => setTimeout(resolve, waitMs));
       else if (answer) return answer;
@@ -81,6 +81,7 @@ export class Transport {
     const edge = await (HOME_ROUTES.test(path) && !this.#keyHeaders ? this.edges.findHome() : this.edges.findNearest());
     const headers = new Headers(init.headers);
     for (const [name, value] of this.#keyHeaders ?? []) headers.set(name, value);
+    if (this.#hasGpc) headers.set("Sec-GPC", "1");
     if (token) headers.set("Authorization", `Bearer ${token.jwt}`);
     const answer = await this.#exchange(edge, path, { ...init, headers });
     if (!token) return answer;
@@ -114,6 +115,11 @@ export class Transport {
       throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
     }
   }
+}
+
+/** After an unknown outcome, a second erasure would get another receipt, which says that nothing was found. */
+function isRepeatable(method: string | undefined, path: string): boolean {
+  return method === "POST" ? REPEATABLE_POSTS.test(path) : !(method === "DELETE" && /^\/v1\/me(\?|$)/.test(path));
 }
 
 /** The jitter keeps clients that failed together from coming back together. */

@@ -19,6 +19,8 @@ export interface User {
   /** The place where the user is, or else their IP address. */
   jurisdiction?: string;
   address?: string;
+  /** In a backend: true if the user's browser has sent `Sec-GPC: 1`. */
+  gpc?: boolean;
 }
 
 /** Returns a new token: the answer of `POST /v1/tokens`, or the JWT of another issuer. */

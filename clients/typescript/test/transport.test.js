@@ -101,6 +101,12 @@ test("an erasure with an unknown outcome is not repeated", async (t) => {
   assert.equal(cluster.calls.length, 2);
 });
 
+test("a backend passes the opt-out signal on", async (t) => {
+  const cluster = new FakeCluster(t);
+  await cluster.connect({ user: { id: "anna", gpc: true } }).recommend();
+  assert.equal(cluster.listCalls("/v1/recommendations")[0].headers.get("Sec-GPC"), "1");
+});
+
 test("lists carry the last receipt and revision, until the revision is stale", async (t) => {
   const cluster = new FakeCluster(t);
   const client = cluster.connect();

@@ -8,7 +8,9 @@ from urllib.parse import quote
 import httpx
 
 from .batches import count_asked_items, split_into_batches
+from .connections import Connections
 from .edges import EdgePool
+from .errors import InvalidError
 from .generated.api.backends import get_report, recommend_batch
 from .generated.api.items import put_items
 from .generated.types import UNSET
@@ -28,6 +30,8 @@ from .user import Token, User
 class Client:
     """The connections to one cluster. Make one for each key, and share it between threads.
 
+    It survives a fork, unless it has a `transport` of yours that keeps connections.
+
     `timeout_s` is the time for one try at one edge. Uploads, batches and other slow calls get 60 s.
     `api` is the `client` for any route in `bailiwick.generated.api`.
     """
@@ -46,7 +50,7 @@ class Client:
         secret = "" if key is None else parse_secret(key, "key")
         if secret and not secret.startswith(KEY_PREFIX):
             raise ValueError(f"key must begin with {KEY_PREFIX}; give a token to for_token")
-        http = httpx.Client(timeout=timeout_s, transport=transport)
+        http = Connections(timeout_s, transport)
         pool = EdgePool([urls] if isinstance(urls, str) else urls, http)
         self._transport = EdgeTransport(pool, timeout_s, retries, secret)
         self.api = self._transport.to_generated_client()
@@ -88,10 +92,11 @@ class Client:
         headers = {name: quote(text, safe="+:") for name, text in facts.items() if text is not None}
         return User(replace(self._transport, headers=headers))
 
-    def for_token(self, token: Token | str) -> User:
+    def for_token(self, token: Token | str, *, gpc: bool = False) -> User:
         """Returns the user that a token names. Its calls don't use the key."""
         text, home = (token, None) if isinstance(token, str) else (token.token, token.home_edge)
-        return User(replace(self._transport, secret=parse_secret(text, "token"), home_edge=home))
+        secret, headers = parse_secret(text, "token"), {"Sec-GPC": "1"} if gpc else {}
+        return User(replace(self._transport, secret=secret, home_edge=home, headers=headers))
 
     def put_items(self, items: Iterable[Item]) -> PutItemsResponse:
         """Adds or replaces any number of items. `errors` names the bad ones, counted from 1."""
@@ -110,8 +115,21 @@ class Client:
     ) -> Iterator[tuple[BatchRequestEntry, RecommendResponse]]:
         """Yields each entry with its list, a batch at a time. A failed one has `error`."""
         for batch in split_into_batches(entries, count_asked_items):
-            body = RecommendBatchRequest(requests=batch)
+            yield from self._recommend_batch(batch)
+
+    def _recommend_batch(
+        self, batch: list[BatchRequestEntry]
+    ) -> Iterator[tuple[BatchRequestEntry, RecommendResponse]]:
+        body = RecommendBatchRequest(requests=batch)
+        try:
             answers = unwrap(recommend_batch.sync(client=self.api, body=body)).answers
+        except InvalidError as error:
+            if error.field != "requests" or len(batch) == 1:
+                raise
+            # Only the cluster knows how many bytes the answers have.
+            yield from self._recommend_batch(batch[: len(batch) // 2])
+            yield from self._recommend_batch(batch[len(batch) // 2 :])
+        else:
             yield from zip(batch, answers, strict=True)
 
     def get_report(self, *, days: int = 30, row: str | None = None) -> Report:

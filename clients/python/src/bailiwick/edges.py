@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import httpx
 
+from .connections import Connections
 from .errors import BailiwickError, UnavailableError, UncertainError, response_to_error
 
 LIST_LIFE_S = 300
@@ -18,7 +19,7 @@ class EdgePool:
     Threads share it without a lock: each change is one assignment, and a race only asks twice.
     """
 
-    def __init__(self, urls: Sequence[str], http: httpx.Client) -> None:
+    def __init__(self, urls: Sequence[str], http: Connections) -> None:
         if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
             raise ValueError("urls needs at least one URL, each with http:// or https://")
         self.http = http

@@ -25,6 +25,7 @@ T = TypeVar("T")
 KEY_PREFIX = "bwk_"
 HOME_PATHS = ("/v1/events", "/v1/me", "/v1/erasures")
 QUICK_PATHS = ("/v1/recommendations", "/v1/events", "/v1/tokens", "/v1/me/consent")
+REPEATABLE_POSTS = re.compile(r"/v1/(recommendations|events|tokens|me/(merge|move))\b")
 SLOW_TIMEOUT_S = 60
 BACKOFF_S = 0.2
 
@@ -34,6 +35,16 @@ def parse_secret(text: str, name: str) -> str:
     if not re.fullmatch(r"[!-~]+", text.strip()):
         raise ValueError(f"{name} must be one word of ASCII")
     return text.strip()
+
+
+def is_repeatable(request: httpx.Request) -> bool:
+    """Returns whether a request may be sent again after an unknown outcome.
+
+    A second erasure would get another receipt, which says that nothing was found.
+    """
+    if request.method == "POST":
+        return bool(REPEATABLE_POSTS.match(request.url.path))
+    return (request.method, request.url.path) != ("DELETE", "/v1/me")
 
 
 def unwrap(answer: T | ErrorBody | None) -> T:
@@ -90,6 +101,8 @@ class EdgeTransport(httpx.BaseTransport):
                     return self._ask_edge(url, request)
                 except (OverloadedError, UnavailableError, UncertainError) as error:
                     self.pool.penalize(url)
+                    if isinstance(error, UncertainError) and not is_repeatable(request):
+                        raise
                     failures.append(error)
         except (OverloadedError, UnavailableError) as error:
             failures.append(error)

@@ -11,7 +11,7 @@ from typing import TypeVar
 from .batches import split_into_batches
 from .errors import InvalidError, StaleError
 from .generated.api.backends import create_token
-from .generated.api.person import erase, get_consent, get_erasure, merge, put_consent
+from .generated.api.person import erase, get_consent, get_erasure, merge, move_home, put_consent
 from .generated.api.recommendations import recommend, record_events
 from .generated.types import UNSET, Unset
 from .models import (
@@ -23,6 +23,8 @@ from .models import (
     EventError,
     MergeRequest,
     MergeResponse,
+    MoveRequest,
+    MoveResponse,
     PutConsentRequest,
     RecommendRequest,
     RecommendResponse,
@@ -128,6 +130,18 @@ class User:
         if isinstance(guest, User):
             guest = guest.create_token(scope="person").token
         answer = unwrap(merge.sync(client=self.api, body=MergeRequest(token=guest)))
+        if answer.consent:
+            self._note_write(answer.consent.revision, answer.consent.receipt)
+        return answer
+
+    def move_from(self, former: "User", *, erase_rest: bool = False) -> MoveResponse:
+        """Moves the user here. `former` is the same user at the former home, by that domain's key."""
+        homes = [user._transport.headers.get("X-User-Home") for user in (former, self)]
+        if not homes[0] or not homes[1]:
+            raise ValueError("both users need a home, from for_user")
+        move_home.sync(client=former.api, body=MoveRequest(to=homes[1]))
+        body = MoveRequest(from_=homes[0], erase_rest=erase_rest)
+        answer = unwrap(move_home.sync(client=self.api, body=body))
         if answer.consent:
             self._note_write(answer.consent.revision, answer.consent.receipt)
         return answer
