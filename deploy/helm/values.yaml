@@ -41,6 +41,8 @@ node:
     days: 7
     # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, for other providers, AWS_ENDPOINT.
     credentialsSecret: ""
+  # An account that you have made, with a role for the bucket. Routers never get it.
+  serviceAccountName: ""
   # Settings as variables. Example: {BAILIWICK_NODE_LEARNING__EVERY_HOURS: "24"}
   env: {BAILIWICK_LOG_FORMAT: json}
   # A Secret whose keys become files in /run/secrets/files/, for example Vault's token.
@@ -56,6 +58,11 @@ router:
     BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS: "5000"
   # A Secret whose keys become files in /run/secrets/files/, for example the console's client secret.
   filesSecret: ""
+  # For an MMDB file, which is too large for a Secret. With `restartPolicy: Always`, an init container runs on and can
+  # renew the file. The router holds the file in memory, and twice while it reads a new one.
+  volumes: []
+  volumeMounts: []
+  initContainers: []
   tolerations: []
   # The public port, in one Service for each region. It speaks clear text, so put a proxy with TLS before it.
   service: {type: ClusterIP, port: 80, annotations: {}}
@@ -76,6 +83,7 @@ networkPolicy:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
   # Further egress rules. Narrow the default to your login provider and your bucket, and add your trace collector.
+  # A bucket on another port than 443, such as MinIO on 9000, needs a rule of its own.
   egress:
     - ports: [{port: 443, protocol: TCP}]
 

@@ -36,6 +36,9 @@ spec:
     metadata:
       labels: {{ $labels }}
     spec:
+      {{- with $values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # A Service's variables could begin with BAILIWICK_ROUTER_, and would count as unknown settings.
       enableServiceLinks: false
@@ -69,6 +72,9 @@ spec:
         # Otherwise each mount opens the key files to the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      {{- with $values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: {{ $role }}
           image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
@@ -126,7 +132,13 @@ spec:
             {{- if $values.filesSecret }}
             - {name: files, mountPath: /run/secrets/files, readOnly: true}
             {{- end }}
+            {{- range $values.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        {{- range $values.volumes }}
+        - {{ toJson . }}
+        {{- end }}
         - {name: invitations, secret: {secretName: {{ include "bailiwick.secret" $ | quote }}}}
         - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 64Mi}}
         {{- with $values.filesSecret }}
