@@ -32,6 +32,8 @@ def load_catalog(client: Client) -> str | None:
 def show_row(user: User) -> tuple[str, str]:
     """Returns the first item and the list's `log_id`. A page keeps both in the item's link."""
     slate = user.recommend(RecommendRequest(limit=2))
+    if not slate.items:
+        raise SystemExit(f"the list is empty: {[notice.text for notice in slate.notices]}")
     for item in slate.items:
         print(f"  {item.title}: {item.why[0].text}")
     assert slate.decision, "only a failed entry of a batch has no decision"
@@ -42,8 +44,7 @@ def send_mails(client: Client, customers: dict[str, str]) -> None:
     request = RecommendRequest(limit=2, purpose="notification", local_hour=9)
     # State an age only if you know it. A stored child's age holds either way.
     entries = (
-        BatchRequestEntry(user=name, home=home, request=request)
-        for name, home in customers.items()
+        BatchRequestEntry(user=name, home=home, request=request) for name, home in customers.items()
     )
     for entry, slate in client.recommend_many(entries):
         if slate.error:
@@ -67,19 +68,21 @@ def main(client: Client) -> None:
     print(f"the click is stored: {click.stored}")
 
     # The guest logs in. Consent does not come along, so the account needs its own.
-    anna = client.for_user("anna", home="DE", age_band="18+")
+    # Each run has a new customer, since a list leaves out what its user has seen.
+    name = f"anna-{uuid.uuid4().hex[:8]}"
+    anna = client.for_user(name, home="DE", age_band="18+")
     anna.put_consent("granted")
     print(f"events that came along at login: {anna.merge_guest(guest).events}")
     print("anna sees")
     item, log_id = show_row(anna)
-    anna.record_events([Event(item=item, kind="purchase", order="order-1", log_id=log_id)])
+    anna.record_events([Event(item=item, kind="purchase", order=f"{name}-1", log_id=log_id)])
 
     # A route such as /token returns this as JSON. The key stays in the backend.
     for_browser = asdict(anna.create_token())
     print(f"the browser gets a token for {for_browser['home_edge']}")
 
     # Carl lives in another domain, so he needs that domain's key.
-    send_mails(client, {"anna": "DE", "ben": "FR", "carl": "US-CA"})
+    send_mails(client, {name: "DE", "ben": "FR", "carl": "US-CA"})
 
 
 if __name__ == "__main__":

@@ -257,6 +257,40 @@ def test_many_lists_are_split_by_the_limits(asked, sizes):
     assert [len(body["requests"]) for body in cluster.bodies] == sizes
 
 
+def test_dicts_stand_for_messages():
+    cluster = FakeCluster(SLATE, STORED, {"answers": [SLATE]})
+    client = cluster.connect()
+    user = client.for_user(42, home="DE")
+    purchase = {"item": "a", "kind": "purchase", "price": 9.5, "quantity": 2, "currency": "EUR"}
+    user.recommend({"fill": False})
+    user.record_events([purchase])
+    list(client.recommend_many([BatchRequestEntry(user="ann", request={"limit": 2})]))
+    batch = {"requests": [{"user": "ann", "request": {"limit": 2}}]}
+    assert cluster.bodies == [{"fill": False}, {"events": [purchase]}, batch]
+    assert purchase["id"] and cluster.requests[0].headers["x-user"] == "42"
+
+
+def test_a_wrong_type_is_named():
+    client = FakeCluster(SLATE).connect()
+    with pytest.raises(TypeError, match="expected Item or a dict, not str"):
+        client.put_items({"item": "a"})
+    with pytest.raises(TypeError, match="user must be"):
+        client.for_user(4.2)
+
+
+def test_a_changed_route_client_leaves_the_original_alone():
+    cluster = FakeCluster({"item": "a"})
+    api = cluster.connect().api
+    get_item.sync("a", client=api)
+    get_item.sync("a", client=api.with_headers({"X-Trace": "1"}).with_timeout(httpx.Timeout(7)))
+    get_item.sync("a", client=api)
+    sent = [request.headers for request in cluster.requests[1:]]
+    assert [(own.get("x-trace"), own["x-request-timeout-ms"]) for own in sent] == [
+        ("1", "7000"),
+        (None, "60000"),
+    ]
+
+
 def test_no_secret_is_shown():
     cluster = FakeCluster(httpx.ReadError("reset"))
     client, token, broken = cluster.connect(), Token("secret", "", None), "bwk_eu_\nsecret"

@@ -1,5 +1,6 @@
 """The installed package, the example and the manual, against the cluster that $BAILIWICK starts."""
 
+import asyncio
 import multiprocessing
 import os
 import re
@@ -14,7 +15,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bailiwick import Client, InvalidError, RefusedError, UnauthenticatedError
+from bailiwick import BailiwickError, Client, InvalidError, RefusedError, UnauthenticatedError
 from bailiwick.generated.api.person import export
 from bailiwick.models import BatchRequestEntry, Event, Item, RecommendRequest
 
@@ -69,17 +70,21 @@ def run_python(cluster, key, *words):
     return subprocess.check_output([sys.executable, *words], env=env, text=True, timeout=120)
 
 
-def test_the_manual_runs(cluster, key):
+def test_the_manual_runs(cluster, key, monkeypatch):
+    monkeypatch.setenv("BAILIWICK_KEY_US", cluster.create_key("manual", "--domain", "us"))
     manual = (REPOSITORY / "docs/backend.md").read_text()
     code = "".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
+    code += 'print("served by", find_user(7, "US-CA").recommend().served_by.domain)'
     output = run_python(cluster, key, "-c", code.replace("http://127.0.0.1:8080", cluster.eu))
     assert "linked@eu" in output and "profile_std" in output
+    assert "[('tent-2', 249" in output and "served by us" in output
 
 
-def test_the_example_runs(cluster, key):
-    output = run_python(cluster, key, REPOSITORY / "examples/backend/shop.py")
-    for line in ("stored: linked@eu", "at login: 1", "\nmail to anna", "no mail to carl"):
-        assert line in output, output
+def test_the_example_runs_again_and_again(cluster, key):
+    for _ in range(4):
+        output = run_python(cluster, key, REPOSITORY / "examples/backend/shop.py")
+        for line in ("stored: linked@eu", "at login: 1", "\nmail to anna", "no mail to carl"):
+            assert line in output, output
 
 
 def test_a_key_finds_its_domain_from_another_address_of_a_foreign_edge(cluster, key):
@@ -165,6 +170,28 @@ def test_bad_input_is_named(client):
     with pytest.raises(InvalidError) as failed:
         client.for_user(None).recommend(RecommendRequest(limit=0))
     assert failed.value.field == "limit"
+
+
+def test_a_misspelled_field_is_refused(client):
+    for request in ({"filters": {}}, RecommendRequest.from_dict({"filters": {}})):
+        with pytest.raises(InvalidError, match="filters"):
+            client.for_user(None).recommend(request)
+
+
+def test_short_calls_change_stock_and_rows(client):
+    client.put_items([Item(item=item, attributes={"grams": 3}) for item in ("peg-1", "peg-2")])
+    user = client.for_user(42, home="DE")
+    light = {"kind": "new", "filter": {"attributes": {"grams": {"max": 5}}}}
+    client.put_row("light", light)
+    user.revision = client.patch_items([{"item": "peg-1", "available": False}]).revision
+    assert [own.item for own in user.recommend({"row": "light"}).items] == ["peg-2"]
+    user.revision = client.delete_row("light").revision
+    with pytest.raises(BailiwickError, match="light"):
+        user.recommend({"row": "light"})
+
+
+def test_a_generated_route_can_be_awaited(client):
+    assert asyncio.run(export.asyncio(client=client.for_user("jo", home="DE").api)).events == []
 
 
 def test_a_revoked_key_is_refused(cluster):

@@ -4,9 +4,9 @@ import json
 from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
 
-from .models import BatchRequestEntry, Event, Item, RecommendRequest
+from .models import BatchRequestEntry, Event, Item, PatchItemRequest, RecommendRequest
 
-Message = TypeVar("Message", BatchRequestEntry, Event, Item)
+Message = TypeVar("Message", BatchRequestEntry, Event, Item, PatchItemRequest)
 
 MESSAGES_MAX = 1000
 LIST_ITEMS_MAX = 50_000

@@ -1,9 +1,10 @@
 """The entry point, with the calls that are about no single user."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Self
+from typing import Self, TypeVar
 from urllib.parse import quote
+from uuid import UUID
 
 import httpx
 
@@ -12,19 +13,26 @@ from .connections import Connections
 from .edges import EdgePool
 from .errors import InvalidError
 from .generated.api.backends import get_report, recommend_batch
-from .generated.api.items import put_items
+from .generated.api.items import delete_row, patch_items, put_items, put_row
 from .generated.types import UNSET
+from .messages import Json, parse_message
 from .models import (
     BatchRequestEntry,
+    ChangeRowResponse,
+    ErrorBody,
     Item,
     LineError,
+    PatchItemRequest,
     PutItemsResponse,
     RecommendBatchRequest,
     RecommendResponse,
     Report,
+    Row,
 )
 from .transport import KEY_PREFIX, EdgeTransport, parse_secret, unwrap
 from .user import Token, User
+
+Line = TypeVar("Line", Item, PatchItemRequest)
 
 
 class Client:
@@ -66,7 +74,7 @@ class Client:
 
     def for_user(
         self,
-        user: str | None,
+        user: str | int | UUID | None,
         *,
         home: str | None = None,
         age_band: str | None = None,
@@ -80,8 +88,10 @@ class Client:
         A user needs a `home`. `jurisdiction`, or else the IP `address`, says where the user is now.
         `gpc` passes the browser's `Sec-GPC: 1` on.
         """
+        if isinstance(user, bool) or not isinstance(user, str | int | UUID | None):
+            raise TypeError(f"user must be a text, an integer or a UUID, not {type(user).__name__}")
         facts = {
-            "X-User": user,
+            "X-User": None if user is None else str(user),
             "X-User-Home": home,
             "X-User-Age-Band": age_band,
             "X-User-Age-Assurance": age_assurance,
@@ -98,23 +108,29 @@ class Client:
         secret, headers = parse_secret(text, "token"), {"Sec-GPC": "1"} if gpc else {}
         return User(replace(self._transport, secret=secret, home_edge=home, headers=headers))
 
-    def put_items(self, items: Iterable[Item]) -> PutItemsResponse:
+    def put_items(self, items: Iterable[Item | Json]) -> PutItemsResponse:
         """Adds or replaces any number of items. `errors` names the bad ones, counted from 1."""
-        total, offset = PutItemsResponse(upserted=0, errors=[], warnings=[]), 0
-        for batch in split_into_batches(items):
-            answer = unwrap(put_items.sync(client=self.api, body=batch))
-            total.upserted += answer.upserted
-            total.revision = answer.revision or total.revision
-            total.errors += _shift_lines(answer.errors, offset)
-            total.warnings += _shift_lines(answer.warnings, offset)
-            offset += len(batch)
-        return total
+        lines = (parse_message(Item, item) for item in items)
+        return _send_lines(lines, lambda batch: put_items.sync(client=self.api, body=batch))
+
+    def patch_items(self, changes: Iterable[PatchItemRequest | Json]) -> PutItemsResponse:
+        """Changes only the named fields of items or SKUs, such as `available` or a price."""
+        lines = (parse_message(PatchItemRequest, change) for change in changes)
+        return _send_lines(lines, lambda batch: patch_items.sync(client=self.api, body=batch))
+
+    def put_row(self, name: str, row: Row | Json) -> ChangeRowResponse:
+        """Defines or replaces a named row."""
+        return unwrap(put_row.sync(name, client=self.api, body=parse_message(Row, row)))
+
+    def delete_row(self, name: str) -> ChangeRowResponse:
+        return unwrap(delete_row.sync(name, client=self.api))
 
     def recommend_many(
-        self, entries: Iterable[BatchRequestEntry]
+        self, entries: Iterable[BatchRequestEntry | Json]
     ) -> Iterator[tuple[BatchRequestEntry, RecommendResponse]]:
         """Yields each entry with its list, a batch at a time. A failed one has `error`."""
-        for batch in split_into_batches(entries, count_asked_items):
+        parsed = (parse_message(BatchRequestEntry, entry) for entry in entries)
+        for batch in split_into_batches(parsed, count_asked_items):
             yield from self._recommend_batch(batch)
 
     def _recommend_batch(
@@ -134,6 +150,20 @@ class Client:
 
     def get_report(self, *, days: int = 30, row: str | None = None) -> Report:
         return unwrap(get_report.sync(client=self.api, days=days, row=row or UNSET))
+
+
+def _send_lines(
+    lines: Iterable[Line], send: Callable[[list[Line]], PutItemsResponse | ErrorBody | None]
+) -> PutItemsResponse:
+    total, offset = PutItemsResponse(upserted=0, errors=[], warnings=[]), 0
+    for batch in split_into_batches(lines):
+        answer = unwrap(send(batch))
+        total.upserted += answer.upserted
+        total.revision = answer.revision or total.revision
+        total.errors += _shift_lines(answer.errors, offset)
+        total.warnings += _shift_lines(answer.warnings, offset)
+        offset += len(batch)
+    return total
 
 
 def _shift_lines(faults: list[LineError], offset: int) -> list[LineError]:

@@ -8,7 +8,7 @@ import httpx
 class Connections:
     """Gives each process a pool of its own.
 
-    A forked child inherits its parent's sockets. If both used one, a user could get another's answer.
+    A forked child inherits its parent's sockets. On a shared one, users get each other's answers.
     """
 
     def __init__(self, timeout_s: float, transport: httpx.BaseTransport | None) -> None:

@@ -1,5 +1,6 @@
 """Failover, retries and the way home. They lie below the generated code, so all routes get them."""
 
+import asyncio
 import random
 import re
 import time
@@ -7,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar, cast
 
+import attrs
 import httpx
 
 from .edges import EdgePool
@@ -52,8 +54,18 @@ def unwrap(answer: T | ErrorBody | None) -> T:
     return cast(T, answer)
 
 
+class RouteClient(AuthenticatedClient):
+    """The `client` of the generated routes. Its base class would also change the original."""
+
+    def with_headers(self, headers: dict[str, str]) -> AuthenticatedClient:
+        return attrs.evolve(self, headers=self._headers | headers)
+
+    def with_timeout(self, timeout: httpx.Timeout) -> AuthenticatedClient:
+        return attrs.evolve(self, timeout=timeout)
+
+
 @dataclass
-class EdgeTransport(httpx.BaseTransport):
+class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
     """The way of one caller to the cluster."""
 
     pool: EdgePool
@@ -65,18 +77,27 @@ class EdgeTransport(httpx.BaseTransport):
 
     def to_generated_client(self) -> AuthenticatedClient:
         # The generated client shows its token in `repr`, so it gets none.
-        http = httpx.Client(base_url="http://bailiwick.invalid", transport=self)
-        return AuthenticatedClient(base_url="", token="").set_httpx_client(http)
+        return RouteClient("http://bailiwick.invalid", token="", httpx_args={"transport": self})
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        """Waits in a thread, so both forms of a route share failover and connections."""
+        await request.aread()
+        answer = await asyncio.to_thread(self.handle_request, request)
+        # The content is decoded already.
+        answer.headers.pop("Content-Encoding", None)
+        return httpx.Response(answer.status_code, headers=answer.headers, content=answer.content)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         is_quick = request.url.path in QUICK_PATHS
         timeout_s = self.timeout_s if is_quick else max(self.timeout_s, SLOW_TIMEOUT_S)
+        timeout_s = request.extensions.get("timeout", {}).get("read") or timeout_s
         # The router gives up a second earlier, so that its own answer arrives.
         request.extensions["timeout"] = httpx.Timeout(
             timeout_s + 1, connect=self.timeout_s
         ).as_dict()
         request.headers.setdefault("X-Request-Timeout-Ms", str(round(timeout_s * 1000)))
         request.headers.update(self.headers)
+        request.headers.pop("Authorization", None)
         if self.secret:
             request.headers["Authorization"] = f"Bearer {self.secret}"
 

@@ -3,10 +3,10 @@
 import re
 import threading
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, MutableMapping
 from copy import copy
 from dataclasses import dataclass, field
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from .batches import split_into_batches
 from .errors import InvalidError, StaleError
@@ -14,6 +14,7 @@ from .generated.api.backends import create_token
 from .generated.api.person import erase, get_consent, get_erasure, merge, move_home, put_consent
 from .generated.api.recommendations import recommend, record_events
 from .generated.types import UNSET, Unset
+from .messages import Json, parse_message
 from .models import (
     Consent,
     CreateTokenRequest,
@@ -63,8 +64,8 @@ class User:
         self._transport = transport
         self._lock = threading.Lock()
 
-    def recommend(self, request: RecommendRequest | None = None) -> RecommendResponse:
-        asked = request or RecommendRequest()
+    def recommend(self, request: RecommendRequest | Json | None = None) -> RecommendResponse:
+        asked = parse_message(RecommendRequest, request or {})
 
         def ask(revision: str | Unset) -> RecommendResponse:
             body = copy(asked)
@@ -76,19 +77,17 @@ class User:
         self._transport.home_edge = answer.home_edge or self._transport.home_edge
         return answer
 
-    def record_events(self, events: Iterable[Event]) -> RecordEventsResponse:
+    def record_events(self, events: Iterable[Event | dict[str, Any]]) -> RecordEventsResponse:
         """Records any number of events. `errors` names the bad ones.
 
         An event without an `id` gets one in place. So after an exception, send the same objects.
         """
-        events = list(events)
-        for event in events:
-            event.id = event.id or uuid.uuid4().hex
+        parsed = [_parse_event(event) for event in events]
         total = RecordEventsResponse(
             accepted=0, duplicates=0, past=0, undone=0, errors=[], stored="none"
         )
         offset = 0
-        for batch in split_into_batches(events):
+        for batch in split_into_batches(parsed):
             body = RecordEventsRequest(events=batch, receipt=self.receipt or UNSET)
             try:
                 answer = unwrap(record_events.sync(client=self.api, body=body))
@@ -135,7 +134,7 @@ class User:
         return answer
 
     def move_from(self, former: "User", *, erase_rest: bool = False) -> MoveResponse:
-        """Moves the user here. `former` is the same user at the former home, by that domain's key."""
+        """Moves the user here. `former` is the user at the former home, by that domain's key."""
         homes = [user._transport.headers.get("X-User-Home") for user in (former, self)]
         if not homes[0] or not homes[1]:
             raise ValueError("both users need a home, from for_user")
@@ -175,6 +174,16 @@ class User:
     def _note_write(self, revision: str | Unset, receipt: str | Unset = UNSET) -> None:
         with self._lock:
             self.receipt, self.revision = receipt or self.receipt, revision or self.revision
+
+
+def _parse_event(event: Event | dict[str, Any]) -> Event:
+    parsed = parse_message(Event, event)
+    parsed.id = parsed.id or uuid.uuid4().hex
+    if isinstance(event, MutableMapping):
+        event["id"] = parsed.id
+    else:
+        event.id = parsed.id
+    return parsed
 
 
 def _add_answer(total: RecordEventsResponse, answer: RecordEventsResponse, offset: int) -> None:
