@@ -33,7 +33,10 @@ async function postForm(form, button) {
   const response = await fetch(form.action, { method: "POST", body });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   notice.textContent = page.querySelector("#notice, #problem").textContent;
-  if (response.ok) replaceForm(form, page.querySelector("#shop"));
+  if (!response.ok) return;
+  // The cart is a page of its own, so that Back returns to the product.
+  if (button?.name === "cart") return location.assign(page.querySelector("#shop").action);
+  replaceForm(form, page.querySelector("#shop"));
 }
 
 document.addEventListener("submit", async (event) => {

@@ -89,7 +89,7 @@ test("the switches and a guardian change the decision", async (t) => {
   await press(page, /^Maya/);
   await press(page, "Global Privacy Control");
   await assertText(page, "#decision", /GPC_HONOURED/);
-  await press(page, "Personalisation");
+  await press(page, "Personalization");
   await assertText(page, "#decision", /USER_OFF/);
   await assertText(page, ".steps", /No, you switched it off/);
   await press(page, /^Chloé/);
@@ -106,7 +106,7 @@ test("a product page leads to the cart, and a price range holds on every page", 
   await page.waitForURL(/max=30/);
   const assertPrices = async (count) => {
     const prices = await page.locator(".card .price").allTextContents();
-    assert.equal(prices.filter((price) => price >= 20 && price <= 30).length, count, prices.join());
+    assert.equal(prices.map(parseFloat).filter((price) => price >= 20 && price <= 30).length, count, prices.join());
   };
   await assertPrices(12);
   const [title] = await readTitles(page);
@@ -114,14 +114,32 @@ test("a product page leads to the cart, and a price range holds on every page", 
   await page.getByRole("heading", { name: "Bought together" }).waitFor();
   await assertPrices(12);
   await auditPage(page, "product");
-  await press(page, "Add to cart");
-  await page.getByRole("link", { name: "Cart (1)" }).click();
+  await page.getByRole("button", { name: "Add to cart" }).click();
+  await page.waitForURL(/row=cart/);
   await page.getByRole("heading", { name: "Goes with your cart" }).waitFor();
+  assert.equal(await page.locator(".liked").getByRole("img", { name: title, exact: true }).count(), 0);
   await assertPrices(6);
   assert.ok(!(await readTitles(page)).includes(title));
   await auditPage(page, "cart");
   await press(page, `Remove ${title}`);
   await assertText(page, ".cart", /It is empty/);
+  await assertText(page, "#notice", /has left your cart\.$/);
+});
+
+test("on a phone, the first screen of each page shows its products", async (t) => {
+  const viewport = { width: 390, height: 700 };
+  const page = await visit(t, "/", { viewport });
+  const assertInSight = async (selector) => {
+    const { y, height } = await page.locator(selector).first().boundingBox();
+    assert.ok(y >= 0 && y + height <= viewport.height, selector);
+  };
+  await assertInSight(".card h3");
+  await page.locator(".card a").first().click();
+  await page.waitForURL(/item=/);
+  await assertInSight("#add");
+  await page.locator("#add").click();
+  await page.waitForURL(/row=cart/);
+  await assertInSight(".cart");
 });
 
 test("the operator looks as an imported customer, and changes nothing", async (t) => {
@@ -148,6 +166,7 @@ test("the keyboard reaches the controls and keeps its place", async (t) => {
 
 test("the shop works on a phone without scripts", async (t) => {
   const page = await visit(t, "/", { javaScriptEnabled: false, viewport: { width: 375, height: 700 } });
+  await page.getByText("Change person, place or consent").click();
   await page.getByRole("button", { name: "California", exact: true }).click();
   await page.getByText("Germany and California").waitFor();
   await page.getByRole("link", { name: "See why" }).click();

@@ -39,6 +39,7 @@ async function press(page, name) {
 async function capturePlace(browser, shop, place) {
   const page = await browser.newPage({ viewport: HALF, deviceScaleFactor: SCALE, bypassCSP: true });
   await page.goto(shop);
+  await page.locator("#fold summary").click();
   for (const name of [/^Maya/, place.name, "No answer"]) await press(page, name);
   await page.reload();
   assert.match(await page.locator(".steps").textContent(), place.law);

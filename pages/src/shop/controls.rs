@@ -6,6 +6,8 @@ use super::{ChoiceButton, ShopView, find_initial, navigation};
 
 pub(super) fn render_controls(view: &ShopView) -> Markup {
     html! {
+        // The controls stand beside their fold, so that the style sheet can keep them open on a wide home page.
+        details #fold { summary { "Change person, place or consent" } }
         .controls.panel {
             fieldset.people {
                 legend { "Who you are" }

@@ -2,37 +2,47 @@
 
 use maud::{Markup, html};
 
-use super::{CardRow, ItemCard, ShopView, find_initial, navigation, subject};
+use super::subject::{render_cart, render_product};
+use super::{CardRow, ItemCard, PageSubject, ShopView, find_initial, navigation};
 use crate::icon::Icon;
 
 pub(super) fn render_list(view: &ShopView) -> Markup {
+    let aisles = navigation::render_links_and_prices(view);
     html! {
         section aria-labelledby="list" {
-            .list-head {
-                div {
-                    h2 #list tabindex="-1" { (view.heading) }
-                    p.muted { (view.summary) " " a.narrow-only href="#law" { "See why" } }
-                }
-                @if !view.liked.is_empty() {
-                    .liked {
-                        span.label { "Liked" }
-                        @for card in &view.liked {
-                            span role="img" aria-label=(card.title) title=(card.title) { (render_cover(card)) }
-                        }
-                    }
-                }
+            @match &view.subject {
+                PageSubject::Home => { (render_head(view)) (aisles) }
+                PageSubject::Product(product) => { (aisles) (render_product(product)) (render_head(view)) }
+                PageSubject::Cart(items) => { (aisles) (render_cart(items)) (render_head(view)) }
             }
-            @if !view.blocked.is_empty() && !view.is_customer {
-                .blocked {
-                    span.label { "Blocked" }
-                    @for card in &view.blocked {
-                        button.button name="unblock" value=(card.item) { "Unblock " (card.title) }
-                    }
-                }
-            }
-            (navigation::render_links_and_prices(view))
-            (subject::render_subject(&view.subject))
             @for (number, row) in view.rows.iter().enumerate() { (render_row(view, row, number)) }
+        }
+    }
+}
+
+fn render_head(view: &ShopView) -> Markup {
+    html! {
+        .list-head {
+            div {
+                h2 #list tabindex="-1" { (view.heading) }
+                p.muted { (view.summary) " " a.narrow-only href="#law" { "See why" } }
+            }
+            @if !view.liked.is_empty() {
+                .liked {
+                    span.label { "Liked" }
+                    @for card in &view.liked {
+                        span role="img" aria-label=(card.title) title=(card.title) { (render_cover(card)) }
+                    }
+                }
+            }
+        }
+        @if !view.blocked.is_empty() && !view.is_customer {
+            .blocked {
+                span.label { "Blocked" }
+                @for card in &view.blocked {
+                    button.button name="unblock" value=(card.item) { "Unblock " (card.title) }
+                }
+            }
         }
     }
 }

@@ -22,12 +22,14 @@ pub const CONTENT_POLICY: &str = "default-src 'self'; img-src 'self' https: http
 /// Renders the shop.
 #[must_use]
 pub fn render_shop(view: &ShopView) -> String {
+    let is_home = matches!(view.subject, PageSubject::Home);
     let content = html! {
-        .intro {
+        // A product or a cart comes first on its page, so only a screen reader gets the heading there.
+        .intro[is_home].spoken[!is_home] {
             h1 { "One shop, " em { "under the law of each place." } }
             p { "Like, block, refuse or travel. The cluster on your machine ranks again, and says why." }
         }
-        form #shop method="post" action=(view.address) {
+        form #shop .home[is_home] method="post" action=(view.address) {
             @for (name, value) in &view.hidden_fields { input type="hidden" name=(name) value=(value); }
             (controls::render_controls(view))
             .window { (items::render_list(view)) (law::render_law(view)) }
@@ -92,6 +94,13 @@ mod tests {
             ..ShopView::default()
         });
         assert!(!page.contains("<marquee") && page.contains("&quot;&gt;&lt;marquee&gt;"));
+    }
+
+    #[test]
+    fn a_product_stands_before_the_heading_of_its_rows() {
+        let subject = PageSubject::Product(Box::default());
+        let page = render_shop(&ShopView { subject, ..ShopView::default() });
+        assert!(page.find("<article").unwrap() < page.find("list-head").unwrap());
     }
 
     #[test]

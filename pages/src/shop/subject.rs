@@ -3,17 +3,9 @@
 use maud::{Markup, html};
 
 use super::items::render_cover;
-use super::{ItemCard, PageSubject, ProductDetails};
+use super::{ItemCard, ProductDetails};
 
-pub(super) fn render_subject(subject: &PageSubject) -> Markup {
-    match subject {
-        PageSubject::Home => Markup::default(),
-        PageSubject::Product(product) => render_product(product),
-        PageSubject::Cart(items) => render_cart(items),
-    }
-}
-
-fn render_product(product: &ProductDetails) -> Markup {
+pub(super) fn render_product(product: &ProductDetails) -> Markup {
     let card = &product.card;
     html! {
         article.product.panel {
@@ -37,7 +29,7 @@ fn render_product(product: &ProductDetails) -> Markup {
     }
 }
 
-fn render_cart(items: &[ItemCard]) -> Markup {
+pub(super) fn render_cart(items: &[ItemCard]) -> Markup {
     html! {
         article.cart.panel {
             h2 { "Your cart" }

@@ -122,7 +122,7 @@ pub struct ItemCard {
     pub address: String,
     /// The price, as it is shown.
     pub price: Option<String>,
-    /// The categories, as one line.
+    /// The narrowest category.
     pub category: String,
     /// The URL of a picture. Without one, the card shows the title's first letter.
     pub cover: Option<String>,

@@ -98,8 +98,8 @@ async fn change_consent(
         Some("granted") => "You consented.",
         Some("parental") => "Your guardian consented.",
         Some("refused") => "You refused.",
-        Some("on") => "Personalisation is on.",
-        Some("off") => "Personalisation is off.",
+        Some("on") => "Personalization is on.",
+        Some("off") => "Personalization is off.",
         _ => "You took your answer back.",
     };
     Ok(ClickOutcome { sentence: sentence.to_owned(), revision: answer.revision })

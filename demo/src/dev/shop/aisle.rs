@@ -34,9 +34,10 @@ pub(super) struct Aisle {
 }
 
 impl Aisle {
-    /// Reads the URL, and applies a click on the cart's buttons.
+    /// Reads the URL, and applies a click on the cart's buttons. Adding an item leads to the cart.
     pub(super) fn read(query: &FormFields, form: &FormFields) -> Result<Self, ShopError> {
         let page = match (query.get("item"), query.get("row")) {
+            _ if form.get("cart").is_some() => ShopPage::Cart,
             (Some(item), _) => ShopPage::Product(item.to_owned()),
             (None, Some("cart")) => ShopPage::Cart,
             (None, row) => ShopPage::Home(row.unwrap_or("for_you").to_owned()),
@@ -123,6 +124,11 @@ mod tests {
     fn the_cart_holds_an_item_once() {
         assert_eq!(read("cart=a&cart=b", "cart=a").unwrap().cart, ["b", "a"]);
         assert_eq!(read("cart=a&cart=b", "undo=a").unwrap().cart, ["b"]);
+    }
+
+    #[test]
+    fn adding_an_item_leads_to_the_cart() {
+        assert!(matches!(read("item=a", "cart=a").unwrap().page, ShopPage::Cart));
     }
 
     #[test]

@@ -37,17 +37,30 @@ pub(super) async fn fetch_product(visit: &ShopVisit<'_>, id: &str) -> ProductDet
 }
 
 fn build_card(visit: &ShopVisit<'_>, item: &v1::Item) -> ItemCard {
-    let price = item.typed_attributes.get("price").and_then(|price| price.number);
-    let price = price.map(|price| format!("{price:.2}")).or(item.attributes.get("price").cloned());
     ItemCard {
         item: item.item.clone(),
         title: item.title.clone(),
         address: visit.format_address(ShopPage::Product(item.item.clone())),
-        category: item.category.get(..2).unwrap_or(&item.category).join(" · "),
+        category: name_category(item),
         cover: find_web_address(item, "image").or_else(|| covers::choose_cover(item)),
-        price,
+        price: format_price(item),
         ..ItemCard::default()
     }
+}
+
+/// Returns the shop's own word for the kind of product, or else the last level of its category's path.
+fn name_category(item: &v1::Item) -> String {
+    item.attributes.get("type").or(item.category.last()).cloned().unwrap_or_default()
+}
+
+fn format_price(item: &v1::Item) -> Option<String> {
+    let Some(price) = item.typed_attributes.get("price").and_then(|price| price.number) else {
+        return item.attributes.get("price").cloned();
+    };
+    Some(match item.attributes.get("currency") {
+        Some(currency) => format!("{price:.2} {currency}"),
+        None => format!("{price:.2}"),
+    })
 }
 
 /// Returns an attribute if it is an address on the web. A browser might run any other.
@@ -62,6 +75,18 @@ fn find_web_address(item: &v1::Item, attribute: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_card_has_the_narrowest_category_and_the_currency() {
+        let item = v1::Item {
+            category: vec!["Sporting Goods".into(), "Camping".into(), "Tents".into()],
+            attributes: [("currency".into(), "EUR".into())].into(),
+            typed_attributes: [("price".to_owned(), 12.5_f64.into())].into(),
+            ..v1::Item::default()
+        };
+        assert_eq!(name_category(&item), "Tents");
+        assert_eq!(format_price(&item).unwrap(), "12.50 EUR");
+    }
 
     #[test]
     fn a_script_is_no_picture_and_no_link() {

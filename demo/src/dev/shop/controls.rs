@@ -53,7 +53,7 @@ pub(super) fn list_switches(
 ) -> Vec<ChoiceButton> {
     let switch =
         |field, label, is_on| create_button(field, if is_on { "off" } else { "on" }, label, is_on);
-    let toggle = stored.map(|stored| switch("toggle", "Personalisation", stored.toggle != "off"));
+    let toggle = stored.map(|stored| switch("toggle", "Personalization", stored.toggle != "off"));
     toggle.into_iter().chain([switch("gpc", "Global Privacy Control", visit.sends_gpc)]).collect()
 }
 

@@ -55,6 +55,7 @@ pub(super) async fn build_view(
             "No event of this customer is stored. Check the id, the home and the import's consent."
                 .into()
         }
+        false if form.get("cart").or(form.get("undo")).is_some() => click.sentence,
         false => describe_change(&click.sentence, &items, &steps),
     };
 
@@ -119,7 +120,8 @@ async fn fetch_row(
 }
 
 fn list_newest_likes(events: &[v1::Event]) -> Vec<String> {
-    let mut likes = Vec::from_iter(events.iter().filter(|event| is_positive_event(event)));
+    let opinions = events.iter().filter(|event| !matches!(event.kind.as_str(), "view" | "cart"));
+    let mut likes = Vec::from_iter(opinions.filter(|event| is_positive_event(event)));
     likes.sort_by_cached_key(|event| event.at.as_ref()?.parse::<jiff::Timestamp>().ok());
     likes.iter().rev().take(LIKED_MAX).map(|event| event.item.clone()).collect()
 }

@@ -38,7 +38,7 @@ fn read_fields(law: &LawView, query: &PageQuery) -> [TrialField; 13] {
         ("sensitive_consent", "Sensitive consent", "na", list_words::<SensitiveConsent>()),
         ("purpose", "Purpose", "feed", list_words::<ListPurpose>()),
         ("service", "Service", "general", list_words::<Service>()),
-        ("toggle", "Personalisation", "unset", list_words::<PersonalizationToggle>()),
+        ("toggle", "Personalization", "unset", list_words::<PersonalizationToggle>()),
         ("gpc", "Opt-out signal", "0", flag()),
         (
             "local_hour",
