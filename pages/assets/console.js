@@ -1,6 +1,8 @@
 // Connects the console's forms to the person's key, and loads the parts of a page that change.
 
 import { startDesk } from "./desk.js";
+import { find } from "./elements.js";
+import { ProductsPage } from "./products.js";
 import { forgetKey, openKey, signForm } from "./signing.js";
 
 const TYPING_PAUSE_MS = 250;
@@ -8,7 +10,6 @@ const POLL_PAUSE_MS = 500;
 const CLUSTER_PAUSE_MS = 2000;
 const WATCH_MS_MAX = 3_600_000;
 
-const find = (selector) => document.querySelector(selector);
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const parsePage = (text) => new DOMParser().parseFromString(text, "text/html");
 const showNotice = (error) => find("#notice").replaceChildren(error.message);
@@ -16,17 +17,16 @@ const session = JSON.parse(find("#session").dataset.session);
 /** The editor's text is kept under this name, so that it outlasts a reload or a new login. */
 const unsavedName = `${session.account} ${location.search}`;
 
-/** Gets a path, or posts a message to it. Throws the router's own words if it refuses. */
-async function callRouter(path, message) {
+/** Gets a path, or sends a message to it. Throws the router's own words, with the status, if it refuses. */
+async function callRouter(path, message, method = message === undefined ? "GET" : "POST") {
   const headers = { "content-type": "application/json", "x-csrf-token": session.csrfToken };
-  const options = message === undefined ? {} : { method: "POST", headers, body: JSON.stringify(message) };
-  const response = await fetch(path, options).catch((cause) => {
+  const response = await fetch(path, { method, headers, body: JSON.stringify(message) }).catch((cause) => {
     throw new Error("The router does not answer. Reload the page before you repeat a step.", { cause });
   });
   const text = await response.text();
   if (response.status === 413) throw new Error("The file is too large for a pack.");
-  if (!response.ok) throw new Error(parsePage(text).querySelector("#problem")?.textContent ?? text);
-  return text;
+  if (response.ok) return text;
+  throw Object.assign(new Error(parsePage(text).querySelector("#problem")?.textContent ?? text), { status: response.status });
 }
 
 /** Returns a function that fills `target` from the router. A late answer never replaces a newer one. */
@@ -173,6 +173,7 @@ find("#notice").onclick = () => find("#notice").replaceChildren();
 if (find("#source")) startEditor(find("#source"));
 if (find("#rule")) startRuleForm(find("#rule"), find("#source"));
 if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });
+if (find("#products")) new ProductsPage(callRouter).start();
 if (find("#cluster")) watchCluster(find("#cluster"));
 if (find("#trial")) startTrial(find("#trial"));
 if (find("#effect")) createLoader(find("#effect"))(find("#effect").dataset.path);

@@ -1,12 +1,12 @@
 // Fills the page of a user's data from the public API. All text goes in as text.
 
 import { saveFile } from "./download.js";
+import { build, buildAction, find } from "./elements.js";
 
 const LISTED_MAX = 20;
 const ENDED = "This link has ended, or is not valid. Open this page from the app again.";
 const DEEDS = { view: "viewed", like: "liked", rate: "rated", purchase: "bought", play: "played", cart: "put into the cart", follow: "followed" };
 
-const find = (selector) => document.querySelector(selector);
 const words = JSON.parse(find("#my-data").dataset.words);
 const formatDay = (at) => new Date(at).toLocaleDateString("en", { dateStyle: "long" });
 const nameDomain = (domain) => words.domains[domain] ?? `the region “${domain}”`;
@@ -30,12 +30,6 @@ async function call(method, path, message) {
   return answer;
 }
 
-function build(tag, className, ...children) {
-  const element = Object.assign(document.createElement(tag), { className });
-  element.append(...children);
-  return element;
-}
-
 /** Runs a change, and shows its result and the new state. */
 async function act(change) {
   const said = await change().catch((error) => error.message);
@@ -43,7 +37,7 @@ async function act(change) {
 }
 
 function buildButton(label, subject, change) {
-  return Object.assign(build("button", "button", label), { ariaLabel: `${label}: ${subject}`, onclick: () => act(change) });
+  return buildAction(label, subject, () => act(change));
 }
 
 function fill(selector, rows, empty) {

@@ -29,12 +29,16 @@ pub(crate) const CONSOLE_SCRIPT: Asset = embed!("console.js", "text/javascript")
 pub(crate) const MY_DATA_SCRIPT: Asset = embed!("my-data.js", "text/javascript");
 const DESK_SCRIPT: Asset = embed!("desk.js", "text/javascript");
 const DOWNLOAD_SCRIPT: Asset = embed!("download.js", "text/javascript");
+const ELEMENTS_SCRIPT: Asset = embed!("elements.js", "text/javascript");
+const PRODUCTS_SCRIPT: Asset = embed!("products.js", "text/javascript");
+const CATALOG_SCRIPT: Asset = embed!("catalog.js", "text/javascript");
+const ROW_EDITOR_SCRIPT: Asset = embed!("row-editor.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 /// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 9] = [
+pub const ASSETS: [Asset; 13] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
@@ -44,6 +48,10 @@ pub const ASSETS: [Asset; 9] = [
     MY_DATA_SCRIPT,
     DESK_SCRIPT,
     DOWNLOAD_SCRIPT,
+    ELEMENTS_SCRIPT,
+    PRODUCTS_SCRIPT,
+    CATALOG_SCRIPT,
+    ROW_EDITOR_SCRIPT,
 ];
 
 /// The headers that keep a page to its own origin, and out of other sites' frames.

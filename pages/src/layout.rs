@@ -37,6 +37,7 @@ impl SiteKind {
                 ("/console/log", "Log"),
                 ("/console/requests", "Requests"),
                 ("/console/audit", "Regulator"),
+                ("/console/products", "Products"),
                 ("/console/report", "Report"),
                 ("/console/cluster", "Cluster"),
             ],

@@ -10,6 +10,7 @@ mod entrance;
 mod frame;
 mod law;
 mod parts;
+mod products;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ pub use law::pack::render_pack;
 pub use law::places::render_places;
 pub use law::public::{render_public_draft, render_public_law, render_public_pack};
 pub use law::trial::render_trial;
+pub use products::render_products;
 pub use report::render_report;
 pub use text::{format_time, reveal_controls};
 pub use view::{LawView, PageQuery, StaffLogin, StaffView, find_base_version};

@@ -8,6 +8,7 @@ mod dev;
 mod error;
 mod guard;
 mod login;
+mod product_pages;
 mod public_pages;
 mod rights_pages;
 mod sessions;
@@ -62,6 +63,7 @@ pub(crate) fn build_routes(config: ConsoleConfig, router: &Arc<RouterState>) -> 
     });
     let mut private = staff_pages::build_routes()
         .merge(rights_pages::build_routes())
+        .merge(product_pages::build_routes())
         .route("/console/logout", post(login::log_out));
     let mut entrance = Router::new()
         .route("/", get(Redirect::to("/console")))

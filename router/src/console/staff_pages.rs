@@ -40,7 +40,9 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
 }
 
 /// Routes a page that needs only the common values.
-fn route_view(render: fn(&StaffView, &PageQuery) -> String) -> MethodRouter<Arc<Console>> {
+pub(super) fn route_view(
+    render: fn(&StaffView, &PageQuery) -> String,
+) -> MethodRouter<Arc<Console>> {
     get(move |caller: LoggedIn, query: Query<PageQuery>| async move {
         let view = caller.fetch_view().await?;
         caller.render(move || render(&view, &query)).await

@@ -1,0 +1,136 @@
+// The forms that change a named row: its definition, its pins and its experiment.
+
+import { nameProduct } from "./catalog.js";
+import { build, buildAction, find } from "./elements.js";
+
+const RESTART_QUESTION = "This row has an experiment. A change begins it again, without its figures so far. Go on?";
+
+const toPath = (name) => `rows/${encodeURIComponent(name)}`;
+const isSamePin = (one, other) => one.item === other.item && String(one.with ?? []) === String(other.with ?? []);
+const nameKind = (kind) => [...find("#definition").kind.options].find(({ value }) => value === kind).text;
+
+/** Writes the form's fields into a row, and leaves all others as they are. */
+function applyDefinition(row, { kind, min, max, categories, fill }) {
+  const readBound = (input) => (input.value === "" ? undefined : input.valueAsNumber);
+  const price = { ...row.filter?.attributes?.price, min: readBound(min), max: readBound(max) };
+  const hasPrice = Object.values(price).flat().some((value) => value !== undefined);
+  row.kind = kind.value;
+  row.fill = fill.checked ? undefined : false;
+  row.filter = {
+    ...row.filter,
+    category: categories.value.split("\n").map((line) => line.trim()).filter(Boolean),
+    attributes: { ...row.filter?.attributes, price: hasPrice ? price : undefined },
+  };
+}
+
+export class RowEditor {
+  #page;
+  /** The definition that the form was last filled with. A pin must not wipe what was typed since. */
+  #shownDefinition;
+
+  constructor(page) {
+    this.#page = page;
+    const connect = (selector, change) => find(selector).addEventListener("submit", (event) => {
+      event.preventDefault();
+      page.act(() => change(event.target.elements), event.target.querySelector("output"));
+    });
+    connect("#definition", (fields) => this.#saveDefinition(fields));
+    connect("#pin", ({ product, position }) => this.pin(product.value.trim(), position.valueAsNumber));
+    connect("#start-experiment", ({ kind, share }) => this.#changeRow("The experiment runs.", (row) => {
+      row.experiment = { kind: kind.value, share: share.valueAsNumber / 100 };
+    }));
+    connect("#end-experiment", () => this.#changeRow("The experiment has ended. All users get your row.", (row) => {
+      delete row.experiment;
+    }));
+    find("#delete-row").onclick = () => page.act(() => this.#deleteRow());
+  }
+
+  /** Reads the row afresh, so that a colleague's change stays. Returns `outcome`, unless the person backs out. */
+  async #changeRow(outcome, edit) {
+    const path = toPath(this.#page.rowName);
+    const row = await this.#page.callApi("GET", path);
+    const wasTested = Boolean(row.experiment);
+    edit(row);
+    if (wasTested && row.experiment && !confirm(RESTART_QUESTION)) return "";
+    await this.#page.callApi("PUT", path, row);
+    return outcome;
+  }
+
+  async #saveDefinition(fields) {
+    const name = fields.row.value.trim();
+    const outcome = `The row “${name}” is saved.`;
+    if (fields.row.readOnly) return this.#changeRow(outcome, (row) => applyDefinition(row, fields));
+    const { rows = [] } = await this.#page.callApi("GET", "rows");
+    if (rows.some((row) => row.name === name)) throw new Error(`There is a row “${name}” already. Choose another name.`);
+    const row = {};
+    applyDefinition(row, fields);
+    await this.#page.callApi("PUT", toPath(name), row);
+    this.#page.rowName = name;
+    return outcome;
+  }
+
+  async #deleteRow() {
+    const name = this.#page.rowName;
+    if (!confirm(`Delete the row “${name}”? Pages that ask for it get an error.`)) return "";
+    await this.#page.callApi("DELETE", toPath(name));
+    return `The row “${name}” is deleted.`;
+  }
+
+  /** Pins the product with this id, SKU or title. If it is pinned already, it moves and keeps its times. */
+  async pin(text, position) {
+    const product = await this.#page.catalog.requireProduct(text);
+    const subject = find("#pin").only.checked ? this.#page.product : undefined;
+    const pin = { item: product.item, position, with: subject && [subject.item] };
+    const condition = subject ? `, only with “${nameProduct(subject)}”` : "";
+    return this.#changeRow(`“${nameProduct(product)}” is pinned at position ${position}${condition}.`, (row) => {
+      const earlier = row.pins?.find((other) => isSamePin(other, pin));
+      if (earlier) earlier.position = position;
+      else row.pins = [...(row.pins ?? []), pin];
+    });
+  }
+
+  async #buildPin(pin) {
+    const fetchName = async (id) => nameProduct((await this.#page.catalog.fetchProduct(id)) ?? { item: `${id} (not in the catalog)` });
+    const [name, ...subjects] = await Promise.all([pin.item, ...(pin.with ?? [])].map(fetchName));
+    const terms = [
+      pin.position ? `Position ${pin.position}` : "First free position",
+      subjects.length ? `only with ${subjects.join(" or ")}` : "on every page",
+      ...(pin.when ? ["at set times"] : []),
+    ];
+    const unpin = () => this.#changeRow(`“${name}” is no longer pinned.`, (row) => {
+      row.pins = row.pins?.filter((other) => JSON.stringify(other) !== JSON.stringify(pin));
+    });
+    const text = build("span", "", name, build("small", "", terms.join(", ")));
+    return build("li", "", text, buildAction("Unpin", name, () => this.#page.act(unpin)));
+  }
+
+  #showDefinition({ name = "", kind, filter, fill }) {
+    const { min = "", max = "" } = filter?.attributes?.price ?? {};
+    const values = { row: name, kind, min, max, categories: filter?.category?.join("\n") ?? "" };
+    const definition = JSON.stringify([values, fill]);
+    if (definition === this.#shownDefinition) return;
+    this.#shownDefinition = definition;
+    const fields = find("#definition").elements;
+    for (const [field, value] of Object.entries(values)) fields[field].value = value;
+    fields.row.readOnly = name !== "";
+    fields.fill.checked = fill !== false;
+  }
+
+  /** Shows a row. A built-in one has only a `kind`. */
+  async show(row) {
+    const { product } = this.#page;
+    const states = row.name ? ["named", row.experiment ? "tested" : "untested"] : ["built-in"];
+    for (const part of document.querySelectorAll("[data-for]")) part.hidden = !states.includes(part.dataset.for);
+    this.#showDefinition(row);
+    find("#pin-subject").textContent = product ? `“${nameProduct(product)}”` : "";
+    find("#pin-subject").parentElement.hidden = !product;
+    if (row.experiment) {
+      const { share = 0.5, kind = "popular" } = row.experiment;
+      find("#arms").textContent = `${Number((100 * share).toFixed(2))} % of the users get “${nameKind(kind)}” instead.`;
+      find("#result").search = new URLSearchParams({ row: row.name });
+    }
+    const pins = [];
+    for (const pin of row.pins ?? []) pins.push(await this.#buildPin(pin));
+    find("#pins").replaceChildren(...pins);
+  }
+}

@@ -1,0 +1,123 @@
+//! The page for those who sell. Its script fills it from the public API, so it holds no text of the catalog.
+
+use maud::{Markup, html};
+
+use super::StaffView;
+use super::parts::{render_intro, render_panel};
+
+/// The built-in rows, with their labels.
+const ROW_KINDS: [(&str, &str); 9] = [
+    ("together", "Bought together"),
+    ("similar", "Similar"),
+    ("related", "Related"),
+    ("cart", "Goes with the cart"),
+    ("for_you", "For you"),
+    ("popular", "Popular"),
+    ("trending", "Trending"),
+    ("new", "New"),
+    ("again", "Again"),
+];
+
+/// Renders the page.
+#[must_use]
+pub fn render_products(view: &StaffView) -> String {
+    let lead =
+        "Find a product, see its rows with their reasons, and change them. A change holds at once.";
+    let content = html! {
+        (render_intro(html! { "Products " em { "and their rows." } }, lead))
+        p.alert #refusal role="alert" hidden {}
+        #products .columns.mirrored aria-busy="true" {
+            div { (render_panel("Find a product", render_search())) }
+            div {
+                section.panel #product hidden {}
+                (render_panel("Preview", render_preview()))
+                (render_panel("Pins", render_pins()))
+                .thirds {
+                    (render_panel("Definition", render_definition()))
+                    (render_panel("Experiment", render_experiment()))
+                }
+            }
+        }
+    };
+    view.render_page("Products", "Products", &content)
+}
+
+fn render_kinds(chosen: &str) -> Markup {
+    html! { @for (kind, label) in ROW_KINDS { option value=(kind) selected[kind == chosen] { (label) } } }
+}
+
+fn render_search() -> Markup {
+    html! {
+        form #search role="search" {
+            label { "Title, category, id or SKU" input name="words" type="search" autocomplete="off"; }
+        }
+        ul #matches {}
+        small #search-note role="status" {}
+    }
+}
+
+fn render_preview() -> Markup {
+    html! {
+        .row-choice {
+            label { "Row" select #row {
+                optgroup #named-rows label="Your rows" {}
+                optgroup label="Built in" { (render_kinds("together")) }
+            } }
+            button.button #new-row { "New row" }
+        }
+        #preview {}
+    }
+}
+
+fn render_pins() -> Markup {
+    html! {
+        p.muted data-for="built-in" { "Pins need a row of your own. Give this one a name under Definition." }
+        ul.rows #pins data-for="named" {}
+        form #pin data-for="named" {
+            label { "Product to pin" input name="product" list="suggestions" required autocomplete="off"; }
+            label { "Position" input name="position" type="number" min="1" value="1" required; }
+            label.whole { input name="only" type="checkbox" checked; "Only with " span #pin-subject {} }
+            button.button.primary { "Pin" }
+            output.whole {}
+        }
+        datalist #suggestions {}
+    }
+}
+
+fn render_definition() -> Markup {
+    html! {
+        form #definition {
+            label { "Name" input name="row" required autocomplete="off" placeholder="product-page"; }
+            label { "Kind" select name="kind" { (render_kinds("together")) } }
+            label { "Price from" input name="min" type="number" step="any"; }
+            label { "Price up to" input name="max" type="number" step="any"; }
+            label.whole { "Only these categories, one a line" textarea name="categories" rows="2" {} }
+            label.whole { input name="fill" type="checkbox" checked; "Fill the row where the data end" }
+            small.whole { "Your pages ask for the row by its name. Its other settings, such as boosts, stay." }
+            .buttons.whole {
+                button.button.primary { "Save the row" }
+                button.button #delete-row type="button" data-for="named" { "Delete the row" }
+            }
+            output.whole {}
+        }
+    }
+}
+
+fn render_experiment() -> Markup {
+    html! {
+        p.muted data-for="built-in" { "An experiment needs a row of your own." }
+        form #start-experiment data-for="untested" {
+            p.muted { "A share of the users gets a plain row instead, without your filter and pins. The report compares both." }
+            label { "Compare with" select name="kind" { (render_kinds("popular")) } }
+            label { "Share of users, in %" input name="share" type="number" min="1" max="99" value="50" required; }
+            button.button.primary { "Start the experiment" }
+            output {}
+        }
+        form #end-experiment data-for="tested" {
+            p { span.state data-state="active" { "running" } " " span #arms {} }
+            p { a #result href="/console/report" { "See the result in the report" } }
+            button.button { "End the experiment" }
+            output {}
+        }
+    }
+}

@@ -1,0 +1,197 @@
+// A seller uses the console's page Products, against a real cluster with a small catalog.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+
+import { request } from "playwright-core";
+
+import { auditPage, launchBrowser, openPage } from "./browser.js";
+import { createFolder, runDev, startCluster } from "./cluster.js";
+
+const MARKUP = '<img src="x"> & <b>Mug</b>';
+const KINDS = { tent: "Tents", bag: "Sleeping Bags", pad: "Sleeping Pads", stove: "Stoves, Gas" };
+const ITEMS = Object.entries(KINDS).flatMap(([kind, category]) =>
+  ["Alpine", "Birch", "Crème"].map((model, index) => ({
+    item: `${kind}-${index + 1}`,
+    title: `${model} ${kind}`,
+    category: [category],
+    skus: [`${kind}/${index + 1} XL`],
+    attributes: { price: 40 * (index + 1), currency: "EUR", color: "green" },
+  })),
+);
+const folder = createFolder();
+let cluster, browser, token, revision;
+
+before(async () => {
+  cluster = await startCluster(folder, "--data", "none");
+  browser = await launchBrowser();
+  token = mintToken("items:write recommend");
+  await callApi("PUT", "items", ...ITEMS, { item: "mug", title: MARKUP });
+});
+after(() => Promise.all([browser?.close(), cluster?.stop()]));
+
+const mintToken = (scope) => runDev(folder, "token", "--sub", "seller", "--scope", scope).stdout.trim();
+const see = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
+const settle = (page) => page.locator("#products:not([aria-busy])").waitFor();
+const readPreview = (page) => page.locator("#preview li b").allTextContents();
+const createLink = () => runDev(folder, "console").stdout.trim();
+
+async function callApi(method, path, ...lines) {
+  const headers = { authorization: `Bearer ${token}`, "x-request-timeout-ms": "30000" };
+  const body = lines.map((line) => JSON.stringify(line)).join("\n") || undefined;
+  const answer = await (await fetch(`${cluster.edge}/v1/${path}`, { method, headers, body })).json();
+  assert.equal(answer.error, undefined);
+  revision = answer.revision ?? revision;
+  return answer;
+}
+
+/** Logs in by a one-time link, and opens the page. */
+async function visit(t, query, link = createLink()) {
+  const client = await request.newContext();
+  const url = new URL(`/console/products?${query}`, (await client.get(link)).url());
+  return openPage(t, browser, url.href, { storageState: await client.storageState() });
+}
+
+async function createLinkWithScope(scope) {
+  const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(mintToken(scope)) };
+  return (await fetch(new URL("/console/dev/links", createLink()), options)).json();
+}
+
+async function visitRow(t, name, row) {
+  await callApi("PUT", `rows/${name}`, row);
+  const page = await visit(t, `row=${name}&item=tent-1`);
+  await settle(page);
+  return page;
+}
+
+async function press(page, name) {
+  await page.getByRole("button", { name, exact: true }).click();
+  await settle(page);
+}
+
+async function choose(page, words, title) {
+  await page.getByRole("searchbox").fill(words);
+  await page.locator("#matches:not(:has(li + li)) button", { hasText: title }).click();
+  await settle(page);
+}
+
+async function pin(page, product, position) {
+  await page.getByLabel("Product to pin").fill(product);
+  await page.getByLabel("Position").fill(String(position));
+  await press(page, "Pin");
+}
+
+test("a product is found by its words or a SKU, and its rows have reasons", async (t) => {
+  const page = await visit(t, "");
+  await see(page, "#preview", "Choose a product");
+  await choose(page, "pad/2 XL", "Birch pad");
+  await choose(page, "tents creme", "Crème tent");
+  await see(page, "#product", "120.00 EUR");
+  await page.getByRole("combobox", { name: "Row" }).selectOption("Similar");
+  await page.waitForURL(/row=similar/);
+  await page.reload();
+  await settle(page);
+  assert.match((await readPreview(page))[0], /tent/);
+  await see(page, "#preview .reason", "Crème tent");
+  await auditPage(page, "console-products", true);
+  await page.getByRole("searchbox").fill("kayak");
+  await see(page, "#search-note", "No product matches “kayak”.");
+});
+
+test("a seller defines a row, pins, unpins and deletes it", async (t) => {
+  const page = await visit(t, "item=tent-1");
+  await settle(page);
+  await page.getByLabel("Name", { exact: true }).fill("cheap");
+  await page.getByLabel("Price up to").fill("80");
+  await page.getByLabel("Only these categories").fill("Stoves, Gas\nSleeping Pads");
+  await press(page, "Save the row");
+  assert.deepEqual((await readPreview(page)).sort(), ["Alpine pad", "Alpine stove", "Birch pad", "Birch stove"]);
+  await page.getByLabel("Only with").uncheck();
+  await pin(page, "kayak", 1);
+  await see(page, "#pin output", "The catalog has no product “kayak”.");
+  await pin(page, "birch stove", 2);
+  assert.equal((await readPreview(page))[1], "Birch stove");
+  await press(page, "Pin: Alpine pad");
+  assert.deepEqual((await callApi("GET", "rows/cheap")).pins.map(({ item }) => item), ["stove-2", "pad-1"]);
+  await auditPage(page, "console-products-row", true);
+  await press(page, "Unpin: Birch stove");
+  assert.equal(await page.locator("#pins li").count(), 1);
+  await press(page, "New row");
+  await page.getByLabel("Name", { exact: true }).fill("cheap");
+  await press(page, "Save the row");
+  await see(page, "#definition output", "There is a row “cheap” already.");
+  await page.getByRole("combobox", { name: "Row" }).selectOption("cheap");
+  page.once("dialog", (dialog) => dialog.accept());
+  await press(page, "Delete the row");
+  assert.ok(!(await callApi("GET", "rows")).rows.some(({ name }) => name === "cheap"));
+});
+
+test("a hidden product stays out after a change of its stock, until it is shown again", async (t) => {
+  const page = await visit(t, "row=similar&item=bag-1");
+  await press(page, "Hide: Birch bag");
+  assert.ok(!(await readPreview(page)).includes("Birch bag"));
+  await callApi("PATCH", "items/bag-2", { available: true });
+  assert.deepEqual((await callApi("POST", "recommendations", { candidates: ["bag-2"], revision })).items, []);
+  await choose(page, "birch bag", "hidden");
+  await press(page, "Show again: Birch bag");
+  await choose(page, "alpine bag", "Alpine bag");
+  assert.ok((await readPreview(page)).includes("Birch bag"));
+});
+
+test("an edit and an experiment keep the fields that the page does not show", async (t) => {
+  const page = await visitRow(t, "home", {
+    kind: "for_you",
+    hide: [],
+    filter: { attributes: { color: { not: ["red"] }, price: { min: 5 } } },
+    pins: [{ item: "pad-3", position: 3, when: { from_hour: 6, until_hour: 11 } }],
+    boosts: [{ item: "stove-1", weight: 2 }],
+  });
+  const expected = await callApi("GET", "rows/home");
+  await page.getByLabel("Share of users").fill("10");
+  await press(page, "Start the experiment");
+  await see(page, "#arms", "10 % of the users get “Popular” instead.");
+  const { experiment } = await callApi("GET", "rows/home");
+  assert.deepEqual([experiment.kind, experiment.share], ["popular", 0.1]);
+  await page.getByLabel("Price up to").fill("200");
+  page.once("dialog", (dialog) => dialog.dismiss());
+  await press(page, "Save the row");
+  assert.deepEqual(await callApi("GET", "rows/home"), { ...expected, experiment });
+  page.once("dialog", (dialog) => dialog.accept());
+  await press(page, "Save the row");
+  expected.filter.attributes.price.max = 200;
+  assert.deepEqual(await callApi("GET", "rows/home"), { ...expected, experiment });
+  await press(page, "End the experiment");
+  assert.deepEqual(await callApi("GET", "rows/home"), expected);
+});
+
+test("a pin holds for one product, and a row without fill ends where the data end", async (t) => {
+  const page = await visitRow(t, "with-tent", { kind: "together" });
+  await page.getByLabel("Fill the row").uncheck();
+  await press(page, "Save the row");
+  await see(page, "#preview", "This row is empty.");
+  await pin(page, "pad-3", 1);
+  assert.deepEqual(await readPreview(page), ["Crème pad"]);
+  await see(page, "#pins", "only with Alpine tent");
+  const { fill, pins } = await callApi("GET", "rows/with-tent");
+  assert.deepEqual([fill, pins[0].with], [false, ["tent-1"]]);
+  await choose(page, "birch tent", "Birch tent");
+  assert.deepEqual(await readPreview(page), []);
+});
+
+test("markup in a title stays text", async (t) => {
+  const page = await visitRow(t, "mugs", { kind: "new", pins: [{ item: "mug" }] });
+  assert.equal((await readPreview(page))[0], MARKUP);
+  await choose(page, "mug", MARKUP);
+  for (const part of ["#product", "#pins"]) await see(page, part, MARKUP);
+  assert.equal(await page.locator("main img").count(), 0);
+});
+
+test("a missing scope is named, and the console passes on no other route", async (t) => {
+  const reader = await visit(t, "", await createLinkWithScope("policy:read"));
+  await see(reader, "#refusal", "lacks the scope `items:write`");
+  const editor = await visit(t, "row=new", await createLinkWithScope("policy:read items:write"));
+  await see(editor, "#preview", "lacks the scope `recommend`");
+  const origin = new URL(editor.url()).origin;
+  assert.equal((await editor.request.get(`${origin}/console/v1/policies`)).status(), 404);
+  assert.equal((await editor.request.put(`${origin}/console/v1/rows/forged`, { data: { kind: "new" } })).status(), 403);
+});
