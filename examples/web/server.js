@@ -12,6 +12,8 @@ const FILES = {
   "/": ["index.html", "text/html"],
   "/account": ["account.html", "text/html"],
   "/account.js": ["account.js", "text/javascript"],
+  "/product": ["product.html", "text/html"],
+  "/product.js": ["product.js", "text/javascript"],
   "/style.css": ["style.css", "text/css"],
 };
 
@@ -30,6 +32,8 @@ async function answer(request, response) {
   if (request.method === "POST" && path === "/token") {
     const minted = await mintToken(findCustomer(request));
     const body = await minted.text();
+    // The customer lives in another domain than the key's. The row then shows a guest's list.
+    if (minted.status === 403) return response.writeHead(403).end();
     if (!minted.ok) throw new Error(body);
     return response.writeHead(200, { "Content-Type": "application/json", "Cache-Control": "no-store" }).end(body);
   }
@@ -47,5 +51,5 @@ const server = createServer((request, response) =>
 );
 server.listen(PORT, "127.0.0.1", () => {
   const shop = `http://127.0.0.1:${server.address().port}`;
-  console.log(`a guest: ${shop}/\nAnna: ${shop}/account`);
+  console.log(`a guest: ${shop}/\nAnna: ${shop}/account\nher product page: ${shop}/product`);
 });

@@ -12,6 +12,7 @@ import { createFolder, startCluster } from "./cluster.js";
 const ANNA = { "X-User": "anna", "X-User-Home": "DE", "X-User-Age-Band": "18+" };
 const API = /\/v1\/|\/token$/;
 const DAY_MS = 86_400_000;
+const PICTURES = 'currency="EUR" link="#{item}" image="/style.css"';
 
 const folder = createFolder();
 let cluster, browser, key, server, shop, usEdge;
@@ -61,23 +62,30 @@ async function readActions({ decision }) {
     .map(({ kind }) => kind);
 }
 
-/** Opens a page of the example, whose row gets further attributes. A script error or a CSP violation fails the test. */
-async function visit(t, path, attributes = {}, options = {}) {
+/** Returns a new page. A script error or a CSP violation fails the test. */
+async function createPage(t, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, ...options });
-  await context.addInitScript((attributes) => {
-    // This is after the page is parsed, and before its deferred scripts run.
-    const setAll = () =>
-      Object.entries(attributes).forEach((pair) => document.querySelector("bailiwick-row")?.setAttribute(...pair));
-    document.addEventListener("readystatechange", setAll, { once: true });
-  }, attributes);
   const page = await context.newPage();
   const faults = [];
   page.on("pageerror", (error) => faults.push(error.message));
   page.on("console", (line) => /Content.Security.Policy/i.test(line.text()) && faults.push(line.text()));
   t.after(async () => {
+    await page.unrouteAll({ behavior: "ignoreErrors" });
     await context.close();
     assert.deepEqual(faults, []);
   });
+  return page;
+}
+
+/** Opens a page of the example, whose row gets further attributes. */
+async function visit(t, path, attributes = {}, options = {}) {
+  const page = await createPage(t, options);
+  await page.addInitScript((attributes) => {
+    // This is after the page is parsed, and before its deferred scripts run.
+    const setAll = () =>
+      Object.entries(attributes).forEach((pair) => document.querySelector("bailiwick-row")?.setAttribute(...pair));
+    document.addEventListener("readystatechange", setAll, { once: true });
+  }, attributes);
   await page.goto(shop + path);
   await waitForState(page, "ready");
   return page;
@@ -108,7 +116,7 @@ test("a guest gets reasons, reports only the cards in view, and stores nothing",
   await reloadBy(page, () => page.locator("bailiwick-row").evaluate((row) => row.setAttribute("limit", "11")));
   assert.ok(!(await readTitles(page)).includes(title));
   assert.deepEqual(await page.context().storageState({ indexedDB: true }), { cookies: [], origins: [] });
-  // The report shows a row from 20 people on. The last test reads it.
+  // The report shows a row from 20 people on. A later test reads it.
   for (let guest = 0; guest < 30; guest++) {
     await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", body: '{"row": "popular"}' });
   }
@@ -248,4 +256,171 @@ test("the report has the guest's impressions and click", async () => {
   );
   assert.ok(rows[0].impressions >= 2);
   assert.equal(rows[0].clicks, 1);
+});
+
+const countQuestions = (page) => page.getByRole("button", { name: "Allow", exact: true }).count();
+const waitForRows = (page, count = 2) =>
+  page.waitForFunction((count) => document.querySelectorAll("[data-state=ready]").length === count, count);
+
+/** Opens a page of the example, which collects the rows' `errors`. `prepare` gets the page before it loads. */
+async function openShop(t, path, prepare = () => undefined) {
+  const page = await createPage(t);
+  page.setDefaultTimeout(120_000);
+  await page.addInitScript(() => {
+    window.errors = [];
+    addEventListener("bailiwick-error", ({ detail }) => {
+      // On a busy machine, the row asks again before it shows a guest's list.
+      if (["overloaded", "unavailable", "uncertain"].includes(detail.kind)) dispatchEvent(new Event("online"));
+      else window.errors.push(detail.message);
+    });
+  });
+  await prepare(page);
+  await page.goto(shop + path);
+  return page;
+}
+
+/** Replaces the page's rows, and waits until the first has loaded. */
+async function setRows(page, html) {
+  await page.evaluate((html) => document.querySelector("main").setHTMLUnsafe(html), html);
+  await page.locator("bailiwick-row[data-state]:not([data-state=loading])").first().waitFor({ state: "attached" });
+}
+
+/** Changes the cluster's lists. `change` gets the list and the request, which reaches the cluster without `fill`. */
+function changeLists(page, change) {
+  return page.route(/v1\/recommendations$/, async (route) => {
+    const request = route.request().postDataJSON();
+    const response = await route.fetch({ postData: { ...request, fill: undefined } });
+    if (!response.ok()) return route.fulfill({ response });
+    const list = await response.json();
+    await route.fulfill({ response, json: { ...list, ...change(list, request) } });
+  });
+}
+
+async function listSentEvents(page) {
+  await page.locator("bailiwick-row").first().evaluate((row) => row.client.flush());
+  const requests = (await page.requests()).filter((sent) => sent.url().endsWith("/v1/events"));
+  const events = new Map(requests.flatMap((sent) => sent.postDataJSON().events).map((event) => [event.id, event]));
+  return [...events.values()].filter(({ kind }) => kind !== "impression");
+}
+
+test("a product page has two headings, asks once, and keeps the rows' space", async (t) => {
+  const { token } = await call("POST", "/v1/tokens", {}, { ...ANNA, "X-User": "berta" });
+  const page = await openShop(t, "/");
+  await page.route("**/token", (route) => route.fulfill({ json: token }));
+  const row = (name) => `<bailiwick-row row="${name}" item="sea-1" token-url="/token" ${PICTURES}></bailiwick-row>`;
+  const heightBefore = await page.evaluate((html) => {
+    document.querySelector("main").setHTMLUnsafe(html);
+    return document.querySelector("main > bailiwick-row:last-child").offsetHeight;
+  }, `<div hidden>${row("related")}</div>${row("similar")}${row("together")}`);
+  await waitForRows(page, 3);
+  const rows = page.locator("main > bailiwick-row");
+  assert.deepEqual(await rows.getByRole("heading").allTextContents(), ["Similar items", "Goes well with this"]);
+  assert.ok(Math.abs((await rows.last().boundingBox()).height - heightBefore) < 50);
+  assert.deepEqual([await countQuestions(rows.first()), await countQuestions(page)], [1, 1]);
+  await rows.first().evaluate((row) => row.remove());
+  await page.getByRole("button", { name: "Allow", exact: true }).click();
+  await page.getByRole("switch").waitFor();
+  assert.equal(await countQuestions(page), 0);
+});
+
+test("a product page records its view once, and the own card's cart and purchase", async (t) => {
+  await chooseForAnna("granted");
+  const page = await openShop(t, "/product");
+  await waitForRows(page);
+  await auditPage(page, "row-product", true);
+  const { items, decision } = await page.locator("[row=similar]").evaluate((row) => row.list);
+  await page.locator(".card a").first().click();
+  await page.locator("[data-cart]").first().click();
+  await page.getByRole("button", { name: "Buy the cart" }).click();
+  const expected = ["view", "cart", "purchase"].map((kind) => [kind, items[0].item, decision.log_id]);
+  assert.deepEqual(
+    (await listSentEvents(page)).map(({ kind, item, log_id }) => [kind, item, log_id]),
+    [["view", "sea-1", undefined], ...expected],
+  );
+  assert.ok((await exportAnna()).events.some(({ kind, item }) => kind === "view" && item === "sea-1"));
+
+  await setRows(page, '<bailiwick-row item="sea-9" token-url="/token" user="anna" record-view="false">');
+  assert.equal((await listSentEvents(page)).length, 4);
+});
+
+test("a template's data stay text, and only web addresses become links", async (t) => {
+  const title = '<img src=x onerror="throw 1">" onclick="throw 1" {item} $&';
+  const attributes = { price: 5, was: 1234.5, badge: "<b>Sale</b>", page: "javascript:throw 1" };
+  let include;
+  const page = await openShop(t, "/");
+  await waitForRows(page, 1);
+  await changeLists(page, ({ items: [first] }, request) => {
+    include = request.include;
+    return { items: [{ ...first, item: "a/b?", title, attributes }] };
+  });
+  const card = `<a href="{page}" title="{title}">{title}</a><a href="/p/{item}">{price} {was:money} {badge}</a>
+    <i data-if="absent">new</i><output lang="{title}">{constructor}</output><embed src="{item}">`;
+  await setRows(page, `<bailiwick-row currency="EUR"><template>${card}</template></bailiwick-row>`);
+  const found = await page.locator("[slot^=card] *").evaluateAll((elements) =>
+    elements.map((own) => [own.textContent, ...[...own.attributes].map(({ name, value }) => `${name}=${value}`)]),
+  );
+  const second = ["€5.00 €1,234.50 <b>Sale</b>", `href=${shop}/p/a%2Fb%3F`];
+  assert.deepEqual(found, [[title, `title=${title}`], second, [""], [""]]);
+  assert.ok(["page", "was", "badge", "absent"].every((name) => include.includes(name)));
+});
+
+test("a customer without a token gets a guest's list, and the page hears why", async (t) => {
+  const refuse = (route) => route.fulfill({ status: 403 });
+  const page = await openShop(t, "/product", (page) => page.route("**/token", refuse));
+  await waitForRows(page);
+  assert.equal(await page.locator("[part=controls] *").count(), 0);
+  assert.match(await page.evaluate(() => window.errors[0]), /status 403/);
+  await page.unroute("**/token");
+  await chooseForAnna("granted");
+  await page.evaluate(() => dispatchEvent(new Event("online")));
+  await page.getByRole("switch").first().waitFor();
+});
+
+test("the page hears once of a guest's dropped purchase", async (t) => {
+  const page = await openShop(t, "/");
+  await setRows(page, '<bailiwick-row item="sea-1"></bailiwick-row><bailiwick-row row="new"></bailiwick-row>');
+  await waitForRows(page);
+  await page.evaluate(() => document.querySelector("bailiwick-row").client.track({ kind: "purchase", item: "sea-1" }));
+  const errors = await page.evaluate(() => window.errors);
+  assert.equal(errors.length, 1);
+  assert.match(errors[0], /purchase of sea-1 is dropped/);
+});
+
+test("a row without data hides, or has no heading that it can't keep", async (t) => {
+  const notices = [{ key: "too_few_users", text: "" }];
+  const page = await openShop(t, "/");
+  await waitForRows(page, 1);
+  await changeLists(page, ({ items }, { fill }) => ({ notices, items: fill === false ? [] : items }));
+  await setRows(page, '<bailiwick-row row="popular" fill="false"></bailiwick-row>');
+  assert.equal(await page.locator("bailiwick-row").boundingBox(), null);
+  await setRows(page, '<bailiwick-row row="popular"></bailiwick-row>');
+  assert.equal(await page.getByRole("heading").textContent(), "Recommended for you");
+  await setRows(page, '<bailiwick-row fill="no"></bailiwick-row>');
+  assert.deepEqual(await page.evaluate(() => window.errors), ["the attribute fill must be true or false"]);
+});
+
+test("a reason of all cards stands once, and a pair goes before a kind", async (t) => {
+  const why = ["completes", "bought_with"].map((key) => ({ key, text: key, values: {} }));
+  const page = await openShop(t, "/", (page) =>
+    changeLists(page, ({ items }) => ({ items: items.map((item) => ({ ...item, why })) })),
+  );
+  await waitForRows(page, 1);
+  assert.deepEqual(await page.locator("[part~=reason]:visible").allTextContents(), ["bought_with"]);
+});
+
+test("arrows scroll the cards", async (t) => {
+  const page = await openShop(t, "/");
+  await waitForRows(page, 1);
+  assert.equal(await page.getByRole("button", { name: "Previous items" }).count(), 0);
+  await page.getByRole("button", { name: "More items" }).click();
+  await page.getByRole("button", { name: "Previous items" }).waitFor();
+});
+
+test("an older browser shows the row, in the page's language inside a shadow root", async (t) => {
+  const page = await openShop(t, "/", (page) => page.addInitScript("delete URL.canParse; delete AbortSignal.any"));
+  const row = `<bailiwick-row ${PICTURES}></bailiwick-row>`;
+  await setRows(page, `<div lang="de"><template shadowrootmode="open">${row}</template></div>`);
+  assert.match(await page.locator("[part=price]").first().textContent(), /^\d+,\d\d\s€$/);
+  assert.equal(await page.getByRole("link").count(), 12);
+  assert.ok(await page.locator("bailiwick-row").evaluate(async (row) => (await row.client.api.GET("/v1/edges")).data));
 });

@@ -18,7 +18,11 @@ const isBlock = ({ kind }: NewEvent) => kind === "block" || kind === "dislike";
 const isUnblock = ({ kind, of }: NewEvent) => kind === "unblock" || of === "block" || of === "dislike";
 const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && (kind === "impression" || kind === "view");
 
-/** The client of one user or guest. It dispatches `change` when lists that are on screen no longer hold. */
+/**
+ * The client of one user or guest.
+ *
+ * It dispatches `change` when lists that are on screen no longer hold, and `error` with all that `onError` hears.
+ */
 export class Bailiwick extends EventTarget {
   /** Every route, typed. Its calls get the right edge, the credentials and retries. */
   readonly api: Client<paths>;
@@ -33,6 +37,7 @@ export class Bailiwick extends EventTarget {
   /** The blocks that no home has stored. They go with each request, as `exclude`. */
   readonly #blocks: KeptItems;
   readonly #listeners = new AbortController();
+  #guest?: Bailiwick;
   #revision?: string;
   /** Grows with each choice of the user. An answer from before a choice is not kept. */
   #epoch = 0;
@@ -46,7 +51,11 @@ export class Bailiwick extends EventTarget {
     this.#transport = new Transport(options);
     this.api = createClient({ baseUrl: "https://edge.invalid", fetch: (request) => this.#transport.forward(request) });
     this.#store = new DeviceStore(JSON.stringify([edges[0], this.isGuest ? null : user?.id]), storage);
-    this.#outbox = new Outbox(this.#store, (events) => this.#deliver(events));
+    this.#outbox = new Outbox(
+      this.#store,
+      (events) => this.#deliver(events),
+      (error) => this.#report(error),
+    );
     this.#lists = new KeptLists(this.#store);
     this.#history = new KeptItems(this.#store, "history", SESSION_LENGTH_MAX);
     this.#blocks = new KeptItems(this.#store, "blocks", EXCLUDE_LENGTH_MAX);
@@ -57,6 +66,12 @@ export class Bailiwick extends EventTarget {
   /** True while the user's switch is off or their consent is refused, as far as this device knows. */
   get isOptedOut(): boolean {
     return this.#store.read("opted-out") === true;
+  }
+
+  /** A client of the same edges without the user, for the time in which they get no list. It stores nothing. */
+  get guest(): Bailiwick {
+    const withoutUser = { token: undefined, user: undefined, storageConsent: undefined };
+    return this.isGuest ? this : (this.#guest ??= new Bailiwick({ ...this.#options, ...withoutUser }));
   }
 
   /** Returns a list. If no edge answers in time, the last list of the same request stands in until its `expires_at`. */
@@ -84,7 +99,13 @@ export class Bailiwick extends EventTarget {
       this.#outbox.discard((waiting) => waiting.item === item && ["block", "unblock"].includes(waiting.kind));
     }
     for (const event of events) this.#noteOnDevice(event);
-    if (!this.hasDeviceHistory) this.#outbox.add(this.isGuest ? events.filter(isReaction) : events);
+    if (this.hasDeviceHistory) return;
+    this.#outbox.add(this.isGuest ? events.filter(isReaction) : events);
+    if (!this.isGuest) return;
+    for (const { kind, item } of events.filter((event) => !isReaction(event) && !isBlock(event) && !isUnblock(event))) {
+      const message = `a guest's ${kind} of ${item} is dropped: it needs a token, or a key with a user`;
+      this.#report(new BailiwickError({ kind: "unauthenticated", message }));
+    }
   }
 
   /** Sends the waiting events now. If it rejects, they go on waiting. */
@@ -137,9 +158,9 @@ export class Bailiwick extends EventTarget {
   }
 
   /** Stops watching the page, and sends the waiting events. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#listeners.abort();
-    return this.flush();
+    await Promise.all([this.flush(), this.#guest?.close()]);
   }
 
   async #fetchList(request: Schemas["RecommendRequest"]): Promise<List> {
@@ -172,21 +193,26 @@ export class Bailiwick extends EventTarget {
   }
 
   async #deliver(events: WaitingEvent[]): Promise<void> {
-    const { onError = console.warn } = this.#options;
     const body = { events, receipt: this.#store.read("receipt") };
     try {
       const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, true);
       this.#noteWrite(answer);
       for (const [at, event] of events.entries()) {
         const fault = answer.errors.find(({ field }) => field.startsWith(`events[${at}]`));
-        if (fault) onError(new BailiwickError({ kind: "invalid", message: fault.error, field: fault.field }));
+        if (fault) this.#report(new BailiwickError({ kind: "invalid", message: fault.error, field: fault.field }));
         // A buffered block holds only once home has it.
         else if (isBlock(event) && !answer.stored.startsWith("buffer")) this.#blocks.remove(event.item);
       }
     } catch (error) {
       if (!hasKind(error, "invalid", "refused")) throw error;
-      onError(error);
+      this.#report(error);
     }
+  }
+
+  #report(error: Error): void {
+    const { onError = console.warn } = this.#options;
+    onError(error);
+    this.dispatchEvent(new CustomEvent("error", { detail: error, cancelable: true }));
   }
 
   #noteOnDevice(event: NewEvent): void {

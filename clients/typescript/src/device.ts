@@ -1,3 +1,5 @@
+import type { DeviceStorage } from "./types.js";
+
 const PREFIX = "bailiwick:";
 /** The key of the entry that names the user whose data the device has. */
 const OWNER_KEY = `${PREFIX}owner`;
@@ -9,11 +11,11 @@ const OWNER_KEY = `${PREFIX}owner`;
  */
 export class DeviceStore {
   readonly #owner: string;
-  readonly #openStorage: () => Storage;
+  readonly #openStorage: () => DeviceStorage;
   readonly #memory = new Map<string, string>();
   #hasConsent = false;
 
-  constructor(owner: string, storage?: Storage) {
+  constructor(owner: string, storage?: DeviceStorage) {
     this.#owner = owner;
     this.#openStorage = () => storage ?? localStorage;
   }
@@ -56,7 +58,7 @@ export class DeviceStore {
     for (const [key] of this.#listTexts(prefix)) this.delete(key);
   }
 
-  #findStorage(): Storage | undefined {
+  #findStorage(): DeviceStorage | undefined {
     if (!this.#hasConsent) return undefined;
     return tolerateFailure(() => {
       const storage = this.#openStorage();
@@ -86,7 +88,7 @@ export class DeviceStore {
   }
 }
 
-function listKeys(storage: Storage, prefix: string): string[] {
+function listKeys(storage: DeviceStorage, prefix: string): string[] {
   return Array.from({ length: storage.length }, (_, at) => storage.key(at) ?? "").filter((key) =>
     key.startsWith(prefix),
   );

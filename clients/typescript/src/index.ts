@@ -1,4 +1,4 @@
 export { Bailiwick } from "./client.js";
 export { BailiwickError } from "./error.js";
 export type { components, paths } from "./schema.js";
-export type { ClientOptions, List, NewEvent, Schemas, TokenSource, User } from "./types.js";
+export type { ClientOptions, DeviceStorage, List, NewEvent, Schemas, TokenSource, User } from "./types.js";

@@ -1,8 +1,10 @@
 import type { DeviceStore } from "./device.js";
+import { BailiwickError } from "./error.js";
 import type { NewEvent } from "./types.js";
 
-/** Browsers send at most 64 KiB for a page that closes. */
 const BATCH_LENGTH_MAX = 100;
+/** Browsers send at most 64 KiB for a page that closes. All its scripts share them. */
+const BATCH_BYTES_MAX = 24_000;
 const EVENTS_MAX = 1000;
 const DELAY_MS = 1000;
 const DELAY_MS_MAX = 60_000;
@@ -15,6 +17,7 @@ export type WaitingEvent = NewEvent & { id: string; at: string };
 export class Outbox {
   readonly #store: DeviceStore;
   readonly #deliver: (events: WaitingEvent[]) => Promise<void>;
+  readonly #report: (error: Error) => void;
   /** The deliveries under way, by the ids of their events. */
   readonly #deliveries = new Map<string, Promise<void>>();
   #timer?: ReturnType<typeof setTimeout>;
@@ -22,9 +25,10 @@ export class Outbox {
   #lastMs = 0;
 
   /** `deliver` rejects if the events shall be sent again. */
-  constructor(store: DeviceStore, deliver: (events: WaitingEvent[]) => Promise<void>) {
+  constructor(store: DeviceStore, deliver: (events: WaitingEvent[]) => Promise<void>, report: (error: Error) => void) {
     this.#store = store;
     this.#deliver = deliver;
+    this.#report = report;
   }
 
   add(events: NewEvent[]): void {
@@ -37,8 +41,11 @@ export class Outbox {
     // A full outbox loses impressions first, and among them the oldest.
     const rank = ({ kind }: WaitingEvent) => Number(kind !== "impression");
     const byWorth = this.#listEvents().sort((a, b) => rank(a) - rank(b));
-    this.#remove(byWorth.slice(0, -EVENTS_MAX));
+    const lost = byWorth.slice(0, -EVENTS_MAX);
+    this.#remove(lost);
     this.schedule();
+    const message = `more than ${EVENTS_MAX} events wait for the cluster; dropped: ${lost.length}`;
+    if (lost.length) this.#report(new BailiwickError({ kind: "overloaded", message }));
   }
 
   discard(isUnwanted: (event: WaitingEvent) => boolean): void {
@@ -64,13 +71,22 @@ export class Outbox {
     } catch (error) {
       this.#failures++;
       this.schedule();
+      // Most flushes have no caller, and the page may close before one succeeds.
+      if (this.#failures === 1) this.#report(error as Error);
       throw error;
     }
   }
 
   #takeBatch(): WaitingEvent[] {
     const unsent = this.#listEvents().filter(({ id }) => !this.#deliveries.has(id));
-    return unsent.slice(0, BATCH_LENGTH_MAX);
+    const batch: WaitingEvent[] = [];
+    let bytes = 0;
+    for (const event of unsent.slice(0, BATCH_LENGTH_MAX)) {
+      bytes += new TextEncoder().encode(JSON.stringify(event)).length;
+      if (batch.length && bytes > BATCH_BYTES_MAX) break;
+      batch.push(event);
+    }
+    return batch;
   }
 
   async #send(batch: WaitingEvent[]): Promise<void> {

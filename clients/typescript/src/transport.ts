@@ -60,7 +60,8 @@ export class Transport {
     for (let tries = 1; ; tries++) {
       let answer, error;
       try {
-        answer = await this.#sendAsUser(path, init);
+        // Other scripts may have used up the page's quota for `keepalive`, so a later try does without it.
+        answer = await this.#sendAsUser(path, { ...init, keepalive: init.keepalive && tries === 1 });
         if (answer.response.ok) return answer;
         error = BailiwickError.fromResponse(answer.response.status, answer.body);
       } catch (thrown) {
@@ -100,7 +101,7 @@ export class Transport {
   /** Reads the whole body, so that a connection that breaks midway counts as a failed try. */
   async #exchange(edge: string, path: string, init: RequestInit): Promise<Answer> {
     const timeout = AbortSignal.timeout(QUICK_ROUTES.test(path) ? QUICK_TIMEOUT_MS : SLOW_TIMEOUT_MS);
-    const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout;
+    const signal = init.signal ? joinSignals(init.signal, timeout) : timeout;
     // A key works in no other domain, and the headers that name its user must not go there.
     const redirect = this.#keyHeaders ? "manual" : "follow";
     try {
@@ -111,10 +112,20 @@ export class Transport {
       return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
     } catch (cause) {
       init.signal?.throwIfAborted();
-      this.edges.penalize(edge);
+      if (!init.keepalive) this.edges.penalize(edge);
       throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
     }
   }
+}
+
+/** `AbortSignal.any` came only with Safari 17.4. */
+function joinSignals(...signals: AbortSignal[]): AbortSignal {
+  const joined = new AbortController();
+  for (const signal of signals) {
+    if (signal.aborted) joined.abort(signal.reason);
+    signal.addEventListener("abort", () => joined.abort(signal.reason), { signal: joined.signal });
+  }
+  return joined.signal;
 }
 
 /** After an unknown outcome, a second erasure would get another receipt, which says that nothing was found. */

@@ -26,6 +26,15 @@ export interface User {
 /** Returns a new token: the answer of `POST /v1/tokens`, or the JWT of another issuer. */
 export type TokenSource = () => Promise<string | Schemas["UserToken"]>;
 
+/** The part of the browser's `Storage` that the client uses. A backend compiles without the DOM's types. */
+export interface DeviceStorage {
+  readonly length: number;
+  key(index: number): string | null;
+  getItem(key: string): string | null;
+  setItem(key: string, value: string): void;
+  removeItem(key: string): void;
+}
+
 export interface ClientOptions {
   /** The addresses of some routers. They name the other edges. A server key goes only to these. */
   edges: string[];
@@ -38,9 +47,9 @@ export interface ClientOptions {
   storageConsent?: boolean;
   /** With `device`, no event leaves the device. The history goes only as the `session` of requests. */
   history?: "cluster" | "device";
-  /** Hears of events that the cluster has refused for good. The default is `console.warn`. */
+  /** Hears of each event that is dropped, and of a delivery that begins to fail. The default is `console.warn`. */
   onError?: (error: Error) => void;
   /** The default is `localStorage`. */
-  storage?: Storage;
+  storage?: DeviceStorage;
   fetch?: typeof fetch;
 }

@@ -1,6 +1,8 @@
 // An app that uses the packed package. `check` compiles and runs it outside the checkout.
 
 import { Bailiwick, type List } from "bailiwick";
+// A server that renders a page loads this module too.
+import "bailiwick/row";
 import type { BailiwickRow } from "bailiwick/row";
 
 const fetch = () => Promise.resolve(Response.json({ items: [{ item: "tent" }] }));

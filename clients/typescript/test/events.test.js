@@ -130,3 +130,53 @@ test("a history on the device goes only as the session, and stops with the switc
   );
   assert.deepEqual(listSent(cluster), []);
 });
+
+test("a guest's purchase is reported as dropped, but a block is not", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect({ token: undefined });
+  client.track({ item: "tent", kind: "purchase", log_id: "list" }, { item: "mat", kind: "block" });
+  await client.flush();
+  assert.deepEqual([cluster.calls.length, cluster.errors.length], [0, 1]);
+  assert.match(cluster.errors[0].message, /purchase of tent is dropped: it needs a token/);
+});
+
+test("a full outbox and a failing delivery are each reported once", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  cluster.goOffline();
+  client.track(...Array(1002).fill(VIEW));
+  for (let tries = 0; tries < 2; tries++) await assert.rejects(cluster.settle(client.flush()));
+  assert.deepEqual(
+    cluster.errors.map(({ kind }) => kind),
+    ["overloaded", "uncertain"],
+  );
+});
+
+test("events arrive when other scripts have used up the quota of keepalive", async (t) => {
+  const cluster = new FakeCluster(t);
+  const fetch = (url, init) => (init.keepalive ? Promise.reject(new TypeError("quota")) : cluster.fetch(url, init));
+  const client = cluster.connect({ fetch });
+  client.track(VIEW);
+  await cluster.settle(client.flush());
+  assert.deepEqual([listSent(cluster).length, cluster.errors], [1, []]);
+});
+
+test("an oversized event travels alone", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  client.track(VIEW, { ...VIEW, item: "ü".repeat(20_000) }, VIEW, VIEW);
+  await client.flush();
+  assert.deepEqual(
+    cluster.calls.map(({ body }) => body.events.length),
+    [1, 1, 2],
+  );
+});
+
+test("a purchase keeps its price, quantity and currency", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  client.track({ item: "tent", kind: "purchase", price: 129.5, quantity: 2, currency: "EUR" });
+  await client.flush();
+  const [{ price, quantity, currency }] = listSent(cluster);
+  assert.deepEqual([price, quantity, currency], [129.5, 2, "EUR"]);
+});

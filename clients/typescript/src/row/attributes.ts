@@ -2,12 +2,14 @@ import { Bailiwick } from "../client.js";
 import { BailiwickError } from "../error.js";
 import type { Schemas } from "../types.js";
 import { toWebAddress } from "./dom.js";
+import { CardTemplate } from "./template.js";
 
 const LIMIT_DEFAULT = 12;
+const INCLUDE_DEFAULT = ["image", "link", "price", "url"];
 const TOKEN_TIMEOUT_MS = 5000;
 
 /** The router that served the script. A module has no `currentScript`, and needs the attribute `edge`. */
-const scriptSource = (document.currentScript as HTMLScriptElement | null)?.src;
+const scriptSource = (globalThis.document?.currentScript as HTMLScriptElement | null)?.src;
 const defaultEdge = scriptSource && new URL(scriptSource).origin;
 
 /** Rows with the same settings share a client, and so a token, a batch of events and the user's choices. */
@@ -42,13 +44,22 @@ async function fetchToken(url: string): Promise<Schemas["UserToken"]> {
 export function readRequest(row: Element): Schemas["RecommendRequest"] {
   const request: Schemas["RecommendRequest"] = readJson(row, "request");
   const [item, limit] = [row.getAttribute("item"), row.getAttribute("limit")];
+  const include = [...(request.include ?? INCLUDE_DEFAULT), ...(CardTemplate.fromRow(row)?.listAttributes() ?? [])];
   return {
     ...request,
+    ...(row.hasAttribute("fill") && { fill: readFlag(row, "fill") }),
     row: row.getAttribute("row") ?? request.row,
     limit: limit ? Number(limit) : (request.limit ?? LIMIT_DEFAULT),
     context: item ? { ...request.context, item } : request.context,
-    include: request.include ?? ["image", "link", "price", "url"],
+    include: [...new Set(include)],
   };
+}
+
+/** Reads an attribute that is true by default. */
+export function readFlag(row: Element, name: string): boolean {
+  const value = row.getAttribute(name) || "true";
+  if (value !== "true" && value !== "false") throw new TypeError(`the attribute ${name} must be true or false`);
+  return value === "true";
 }
 
 export function readJson(row: Element, name: string): Record<string, never> {
@@ -75,9 +86,16 @@ export function readPriceFormat(row: Element): Intl.NumberFormat {
   const currency = row.getAttribute("currency");
   const options = currency ? ({ style: "currency", currency } as const) : { minimumFractionDigits: 2 };
   try {
-    return new Intl.NumberFormat(row.closest("[lang]")?.getAttribute("lang") ?? undefined, options);
+    return new Intl.NumberFormat(findLanguage(row), options);
   } catch {
     // Many pages have a `lang` such as `en_US`, which is no language tag.
     return new Intl.NumberFormat(undefined, options);
   }
+}
+
+/** `closest` stops at a shadow root, so the search goes on at its host. */
+function findLanguage(element: Element): string | undefined {
+  const root = element.getRootNode();
+  const language = element.closest("[lang]")?.getAttribute("lang");
+  return language ?? (root instanceof ShadowRoot ? findLanguage(root.host) : undefined);
 }

@@ -8,13 +8,20 @@ const PERSONAL_SIGNALS = ["ses", "fol", "exp", "beh"];
 
 type Choice = Schemas["PutConsentRequest"];
 
+interface Controls {
+  /** The controls that every row shows. */
+  settings: HTMLElement[];
+  /** The request for consent, which a page shows once. */
+  question: HTMLElement[];
+}
+
 /** Returns the controls that fit a decision. A control that would change nothing is left out. */
 export function createControls(
   client: Bailiwick,
   decision: Schemas["Decision"],
   texts: RowTexts,
   choose: (choice: Choice) => void,
-): HTMLElement[] {
+): Controls {
   const has = (code: string) => decision.reason_codes.includes(code);
   const button = (name: "allow" | "refuse" | "reconsider" | "withdraw", choice: Choice) =>
     createPart("button", `button ${name}`, { onclick: () => choose(choice) }, texts.get(name));
@@ -30,7 +37,8 @@ export function createControls(
 
   // A guest can't consent. Their switch rules the history on the device.
   if (client.isGuest) {
-    return client.hasDeviceHistory && decision.granted.includes("ses") ? [createSwitch(!client.isOptedOut)] : [];
+    const hasSession = client.hasDeviceHistory && decision.granted.includes("ses");
+    return { settings: hasSession ? [createSwitch(!client.isOptedOut)] : [], question: [] };
   }
   const isPersonal = decision.granted.some((signal) => PERSONAL_SIGNALS.includes(signal));
   const isBasisMet = decision.reason_codes.some((code) => code.startsWith("BASIS_"));
@@ -39,15 +47,16 @@ export function createControls(
   const hasSwitch = isPersonal || isBasisMet || (isOff && !hasDeclined && !has("CONSENT_MISSING"));
   const consent = { consent: "granted", toggle: "on" } as const;
 
-  const controls: HTMLElement[] = hasSwitch ? [createSwitch(!isOff)] : [];
+  const settings: HTMLElement[] = hasSwitch ? [createSwitch(!isOff)] : [];
+  if (has("BASIS_CONSENT")) settings.push(button("withdraw", { consent: "withdrawn" }));
+  const question: HTMLElement[] = [];
   if (has("CONSENT_MISSING")) {
-    const question = createPart("span", "question", { id: "question" }, texts.get("ask"));
+    const words = createPart("span", "question", { id: "question" }, texts.get("ask"));
     const answers = [button("allow", consent), button("refuse", { consent: "refused" })];
-    for (const answer of answers) answer.setAttribute("aria-describedby", question.id);
-    controls.push(question, ...answers);
+    for (const answer of answers) answer.setAttribute("aria-describedby", words.id);
+    question.push(words, ...answers);
   }
-  if (hasDeclined) controls.push(button("reconsider", consent));
-  if (has("BASIS_CONSENT")) controls.push(button("withdraw", { consent: "withdrawn" }));
-  if (has("PARENTAL_REQUIRED")) controls.push(createPart("span", "question", {}, texts.get("parental")));
-  return controls;
+  if (hasDeclined) question.push(button("reconsider", consent));
+  if (has("PARENTAL_REQUIRED")) question.push(createPart("span", "question", {}, texts.get("parental")));
+  return { settings, question };
 }

@@ -13,7 +13,12 @@ export function createPart<Tag extends keyof HTMLElementTagNameMap>(
 
 /** Returns an address only if it is a web address. A catalog may hold `javascript:` ones. */
 export function toWebAddress(value: unknown): string | undefined {
-  if (typeof value !== "string" || !value || !URL.canParse(value, document.baseURI)) return undefined;
-  const { protocol, href } = new URL(value, document.baseURI);
-  return protocol === "https:" || protocol === "http:" ? href : undefined;
+  if (typeof value !== "string" || !value) return undefined;
+  // `URL.canParse` came only with Safari 17.
+  try {
+    const { protocol, href } = new URL(value, document.baseURI);
+    return protocol === "https:" || protocol === "http:" ? href : undefined;
+  } catch {
+    return undefined;
+  }
 }

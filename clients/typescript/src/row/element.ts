@@ -1,18 +1,31 @@
 import type { Bailiwick } from "../client.js";
-import { isTransient } from "../error.js";
+import { hasKind, isTransient } from "../error.js";
 import { readExpiryMs } from "../kept.js";
 import type { List, Schemas } from "../types.js";
-import { CLIENT_ATTRIBUTES, findClient, readAddresses, readJson, readPriceFormat, readRequest } from "./attributes.js";
-import { createCard } from "./card.js";
+import { Arrows } from "./arrows.js";
+import {
+  CLIENT_ATTRIBUTES,
+  findClient,
+  readAddresses,
+  readFlag,
+  readJson,
+  readPriceFormat,
+  readRequest,
+} from "./attributes.js";
+import { createCard, itemToSlot } from "./card.js";
 import { createControls } from "./controls.js";
 import { createPart } from "./dom.js";
 import { ImpressionWatcher } from "./impressions.js";
-import { STYLE } from "./style.js";
+import { noteView, placeQuestion, recordView } from "./page.js";
+import { loadStyle } from "./style.js";
+import { CardTemplate, type CardValues } from "./template.js";
 import { RowTexts } from "./texts.js";
 
 const RETRY_MS = 30_000;
+/** A server that renders the page loads this module without a DOM. */
+const BaseElement = globalThis.HTMLElement ?? Object;
 
-/** The `detail` of the event `bailiwick-click`. A purchase with this `log_id` counts for the list. */
+/** The `detail` of `bailiwick-click` and `bailiwick-cart`. A purchase with this `log_id` counts for the list. */
 export interface RowClick {
   item: string;
   log_id: string;
@@ -20,13 +33,15 @@ export interface RowClick {
 }
 
 /** `<bailiwick-row>`: a list with its reasons and the user's controls. */
-export class BailiwickRow extends HTMLElement {
+export class BailiwickRow extends BaseElement {
   static observedAttributes = [
     ...CLIENT_ATTRIBUTES,
     "storage",
     "row",
     "item",
     "limit",
+    "fill",
+    "record-view",
     "request",
     "link",
     "image",
@@ -38,6 +53,8 @@ export class BailiwickRow extends HTMLElement {
   readonly #heading = createPart("h2", "heading");
   readonly #controls = createPart("div", "controls");
   readonly #cards = createPart("ul", "list", { role: "list" });
+  readonly #arrows = new Arrows(this.#cards);
+  readonly #reason = createPart("p", "reason shared");
   readonly #note = createPart("p", "note");
   readonly #status = createPart("p", "status", { role: "status" });
   readonly #body = createPart("div", "body", { hidden: true });
@@ -47,7 +64,15 @@ export class BailiwickRow extends HTMLElement {
   #activeClient?: Bailiwick;
   #storage: string | null = null;
   #list?: List;
+  /** The client that got the list on screen. It is the guest of the active client if that got none. */
+  #listClient?: Bailiwick;
+  #question: HTMLElement[] = [];
+  /** The children that the row has made from the shop's template. */
+  #templateCards: HTMLElement[] = [];
+  #recordsView = true;
+  #viewedItem?: string | null;
   #listeners?: AbortController;
+  #clientListeners?: AbortController;
   #timer?: number;
   /** Counts the loads. Only the last one may show its list. */
   #loads = 0;
@@ -57,8 +82,9 @@ export class BailiwickRow extends HTMLElement {
     const title = Object.assign(document.createElement("slot"), { id: "title", name: "heading" });
     title.append(this.#heading);
     this.#cards.setAttribute("aria-labelledby", title.id);
-    this.#body.append(createPart("div", "header", {}, title, this.#controls), this.#note, this.#cards);
-    this.#root.adoptedStyleSheets = [STYLE];
+    const track = createPart("div", "track", {}, this.#cards, this.#arrows.previous, this.#arrows.next);
+    this.#body.append(createPart("div", "header", {}, title, this.#controls), this.#note, this.#reason, track);
+    this.#root.adoptedStyleSheets = [loadStyle()];
     this.#root.append(this.#body, this.#status);
     // A page may have set `client` before this script ran. That property would hide the setter.
     if (Object.hasOwn(this, "client")) {
@@ -93,6 +119,7 @@ export class BailiwickRow extends HTMLElement {
     this.#listeners?.abort();
     this.#activate(undefined);
     this.#loads++;
+    placeQuestion(this);
   }
 
   attributeChangedCallback(name: string, before: string | null, value: string | null): void {
@@ -102,33 +129,68 @@ export class BailiwickRow extends HTMLElement {
   }
 
   readonly #reload = (): void => {
-    if (this.isConnected) void this.#load(++this.#loads);
+    if (!this.isConnected) return;
+    placeQuestion(this, { question: this.#question, isLoading: true });
+    void this.#load(++this.#loads);
   };
 
   async #load(load: number): Promise<void> {
-    // Attributes that change together make one request.
-    await Promise.resolve();
+    // Attributes that change together make one request. A page that is still being parsed may lack the template.
+    await new Promise<unknown>((resolve) => {
+      if (document.readyState === "loading") document.addEventListener("readystatechange", resolve, { once: true });
+      else resolve(undefined);
+    });
     if (load !== this.#loads) return;
     try {
       this.#texts = new RowTexts(readJson(this, "texts"));
+      this.#recordsView = readFlag(this, "record-view");
       this.#activate(this.client);
-      // With a kept list on screen, a slow answer is worth the wait.
-      const list = await this.client.recommend(readRequest(this), this.#list?.is_kept && RETRY_MS);
-      if (load === this.#loads) this.#show(list);
+      await this.#showList(load, this.client);
     } catch (error) {
       if (load !== this.#loads) return;
+      this.#reportError(error);
+      if (isTransient(error)) this.#recordView();
+      const hasList = await this.#showGuestList(load, error);
+      if (hasList || load !== this.#loads) return;
       this.#show(undefined);
       if (isTransient(error)) this.#timer = setTimeout(this.#reload, RETRY_MS);
-      this.#reportError(error);
     }
+    if (load === this.#loads) placeQuestion(this, { question: this.#question, isLoading: false });
+  }
+
+  async #showList(load: number, client: Bailiwick): Promise<void> {
+    // With a kept list on screen, a slow answer is worth the wait.
+    const list = await client.recommend(readRequest(this), this.#list?.is_kept && RETRY_MS);
+    if (load !== this.#loads) return;
+    if (client === this.#activeClient) this.#recordView();
+    this.#show(list, client);
+  }
+
+  /** Waits for the outcome of the list, since a user who is refused can't send events. */
+  #recordView(): void {
+    const item = this.#recordsView ? readRequest(this).context?.item : undefined;
+    if (item && item !== this.#viewedItem) recordView(this.client, item);
+    this.#viewedItem = item;
+  }
+
+  /** Shows a guest's list to a user who gets none, for example since the shop has no token for them. */
+  async #showGuestList(load: number, cause: unknown): Promise<boolean> {
+    const client = this.#activeClient;
+    const mayHelp = isTransient(cause) || hasKind(cause, "unauthenticated", "refused");
+    if (!client || client.isGuest || !mayHelp) return false;
+    // The user may have logged out, so their list goes at once.
+    if (this.#listClient === client) this.#show(undefined);
+    // The page has heard of the first failure.
+    return this.#showList(load, client.guest).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Changes the client. The last user's list goes at once. */
   #activate(client: Bailiwick | undefined): void {
     if (client !== this.#activeClient) {
-      this.#activeClient?.removeEventListener("change", this.#reload);
-      client?.addEventListener("change", this.#reload);
-      [this.#activeClient, this.#storage] = [client, null];
+      [this.#activeClient, this.#storage, this.#viewedItem] = [client, null, undefined];
       this.#show(undefined);
       this.dataset.state = "loading";
     }
@@ -143,7 +205,7 @@ export class BailiwickRow extends HTMLElement {
   }
 
   #recover(): void {
-    if (!this.#list || this.#list.is_kept) this.#reload();
+    if (!this.#list || this.#list.is_kept || this.#listClient !== this.#activeClient) this.#reload();
   }
 
   /** Timers stand still while a device sleeps, so the list may have outlived its own. */
@@ -158,24 +220,45 @@ export class BailiwickRow extends HTMLElement {
     this.#reload();
   }
 
-  #show(list: List | undefined): void {
-    const [focused, client, decision] = [this.#root.activeElement, this.#activeClient, list?.decision];
+  /** Listens to the active client, and to the one whose list is on screen. */
+  #listen(): void {
+    this.#clientListeners?.abort();
+    const { signal } = (this.#clientListeners = new AbortController());
+    for (const client of new Set([this.#activeClient, this.#listClient])) {
+      client?.addEventListener("change", this.#reload, { signal });
+      client?.addEventListener("error", (event) => this.#passError(event as CustomEvent<Error>), { signal });
+    }
+  }
+
+  /** The page hears each error of a client once, from the first of its rows. */
+  #passError(event: CustomEvent<Error>): void {
+    if (!event.defaultPrevented) this.#emit("error", event.detail);
+    event.preventDefault();
+  }
+
+  #show(list: List | undefined, client?: Bailiwick): void {
+    const [focused, decision] = [this.#root.activeElement, list?.decision];
     const wasInControls = this.#controls.contains(focused);
     clearTimeout(this.#timer);
     this.#impressions.clear();
-    this.#list = list;
+    [this.#list, this.#listClient, this.#question] = [list, client, []];
+    this.#listen();
     this.#body.hidden = !list?.items.length;
     this.dataset.state = this.#body.hidden ? "empty" : list?.is_kept ? "kept" : "ready";
-    this.#heading.textContent = this.#texts.get("heading");
+    this.#heading.textContent = this.#texts.chooseHeading(list);
     this.#note.textContent = list?.is_kept ? this.#texts.get("kept") : "";
     this.#cards.replaceChildren();
     this.#controls.replaceChildren();
+    for (const card of this.#templateCards.splice(0)) card.remove();
     if (!list || !client || !decision) return;
 
     this.#cards.append(...this.#createCards(client, list, decision.log_id));
-    this.#controls.append(
-      ...createControls(client, decision, this.#texts, (choice) => void this.#choose(client, choice)),
-    );
+    this.#renderTemplate(list);
+    const controls = createControls(client, decision, this.#texts, (choice) => void this.#choose(client, choice));
+    this.#controls.append(...controls.settings, ...controls.question);
+    this.#question = controls.question;
+    placeQuestion(this, { question: this.#question, isLoading: false });
+    this.#arrows.update(this.#texts);
     if (focused) ((wasInControls && findFocusable(this.#controls)) || findFocusable(this.#cards))?.focus();
     // On a device whose clock is days ahead, every new list seems expired. It must not ask in a loop.
     const lifeMs = readExpiryMs(list) - Date.now();
@@ -185,7 +268,10 @@ export class BailiwickRow extends HTMLElement {
 
   #createCards(client: Bailiwick, { items }: List, log_id: string): HTMLElement[] {
     const hasPictures = items.some((ranked) => readAddresses(this, ranked).src);
-    const shared = { texts: this.#texts, prices: readPriceFormat(this), hasPictures };
+    const [reason, ...others] = items.map(({ why }) => this.#texts.explain(why));
+    const isReasonShared = others.length > 0 && others.every((other) => other === reason);
+    this.#reason.textContent = isReasonShared ? (reason ?? "") : "";
+    const shared = { texts: this.#texts, prices: readPriceFormat(this), hasPictures, isReasonShared };
     return items.map((ranked, at) => {
       const place: RowClick = { item: ranked.item, log_id, position: at + 1 };
       const card = createCard(ranked, {
@@ -194,9 +280,15 @@ export class BailiwickRow extends HTMLElement {
         onClick: () => {
           this.#impressions.report(card);
           client.track({ ...place, kind: "view" });
+          noteView(client, ranked.item);
           // An expired token can be renewed while the next page loads, but not once this one closes.
           client.flush().catch(() => undefined);
           this.#emit("click", place);
+        },
+        onCart: () => {
+          this.#impressions.report(card);
+          if (!client.isGuest || client.hasDeviceHistory) client.track({ ...place, kind: "cart" });
+          this.#emit("cart", place);
         },
         onBlock: (isBlocked, announcement) => {
           client.track({ item: ranked.item, kind: isBlocked ? "block" : "unblock" });
@@ -206,6 +298,21 @@ export class BailiwickRow extends HTMLElement {
       this.#impressions.watch(card, () => client.track({ ...place, kind: "impression" }));
       return card;
     });
+  }
+
+  /** The shop's cards are children of the row, so that the page's styles and scripts reach them. */
+  #renderTemplate({ items }: List): void {
+    const [template, prices] = [CardTemplate.fromRow(this), readPriceFormat(this)];
+    if (!template) return;
+    this.#templateCards = items.map((ranked) => {
+      const { href: link, src: image } = readAddresses(this, ranked);
+      const own = { item: ranked.item, title: ranked.title || ranked.item, link, image };
+      const values: CardValues = new Map(Object.entries({ ...ranked.attributes, ...own }));
+      const card = Object.assign(document.createElement("div"), { slot: itemToSlot(ranked.item) });
+      card.append(template.render(values, prices));
+      return card;
+    });
+    this.append(...this.#templateCards);
   }
 
   /** After a success, the client's `change` reloads all its rows. */
@@ -233,5 +340,5 @@ export class BailiwickRow extends HTMLElement {
 }
 
 function findFocusable(parent: Element): HTMLElement | null {
-  return parent.querySelector("a, button");
+  return parent.querySelector(":is(a, button):not([hidden])");
 }

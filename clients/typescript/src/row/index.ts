@@ -1,4 +1,6 @@
+import type { List } from "../types.js";
 import { BailiwickRow, type RowClick } from "./element.js";
+import "./jsx.js";
 
 declare global {
   interface HTMLElementTagNameMap {
@@ -6,9 +8,15 @@ declare global {
   }
   interface GlobalEventHandlersEventMap {
     "bailiwick-click": CustomEvent<RowClick>;
+    "bailiwick-cart": CustomEvent<RowClick>;
+    "bailiwick-list": CustomEvent<List>;
+    "bailiwick-error": CustomEvent<Error>;
   }
 }
 
-if (!customElements.get("bailiwick-row")) customElements.define("bailiwick-row", BailiwickRow);
+// A server that renders the page has no custom elements.
+if (typeof customElements !== "undefined" && !customElements.get("bailiwick-row")) {
+  customElements.define("bailiwick-row", BailiwickRow);
+}
 
 export { BailiwickRow, type RowClick };

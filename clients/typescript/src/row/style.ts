@@ -1,7 +1,13 @@
-/** A constructed sheet needs no `unsafe-inline`. Its colors derive from the page's text, so dark pages work too. */
-export const STYLE = new CSSStyleSheet();
+let sheet: CSSStyleSheet | undefined;
 
-STYLE.replaceSync(`
+/** Returns the sheet that all rows share. A constructed sheet needs no `unsafe-inline`. */
+export function loadStyle(): CSSStyleSheet {
+  if (!sheet) (sheet = new CSSStyleSheet()).replaceSync(STYLE);
+  return sheet;
+}
+
+/** The colors derive from the page's text, so dark pages work too. */
+const STYLE = `
 :host {
   display: block;
   position: relative;
@@ -11,18 +17,23 @@ STYLE.replaceSync(`
   --tint: color-mix(in srgb, currentColor 7%, transparent);
   --radius: var(--bailiwick-radius, 0.6em);
   --accent: var(--bailiwick-accent, currentColor);
+  --card-width: var(--bailiwick-card-width, 11.5em);
 }
-:host([hidden]), [hidden], [part=note]:empty, [part=price]:empty, [part=controls]:empty { display: none }
+:host(:not([data-state])), :host([data-state=loading]) {
+  min-height: var(--bailiwick-height, calc(var(--card-width) + 11em));
+}
+:host([hidden]), :host([data-state=empty]), [part=note]:empty, [part=price]:empty { display: none }
+[hidden], [part~=shared]:empty, [part=controls]:not(:has(> :not([hidden]))) { display: none !important }
 * { box-sizing: border-box }
 :focus-visible { outline: 2px solid var(--accent); outline-offset: 2px }
 button { font: inherit; color: inherit; background: none; border: 0; padding: 0; cursor: pointer }
 
 [part=header], [part=controls] { display: flex; flex-wrap: wrap; align-items: center; gap: 0.5em 0.75em }
 [part=header] { justify-content: space-between; margin-bottom: 0.5em }
-[part=heading], ::slotted(*) { margin: 0 }
+[part=heading], ::slotted([slot=heading]) { margin: 0 }
 [part=heading] { font-size: 1.25em }
-[part=controls], [part=note], [part=reason], [part~=less], [part~=undo], [part=hidden] { font-size: 0.875em }
-[part=note] { margin: 0 0 0.5em }
+[part=controls], [part=note], [part~=reason], [part~=less], [part~=undo], [part=hidden] { font-size: 0.875em }
+[part=note], [part~=shared] { margin: 0 0 0.5em }
 [part=status] { position: absolute; width: 1px; height: 1px; margin: 0; overflow: hidden; clip-path: inset(50%) }
 [aria-busy] button { cursor: progress }
 
@@ -38,7 +49,7 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
 [part=list] {
   display: grid;
   grid-auto-flow: column;
-  grid-auto-columns: var(--bailiwick-card-width, 11.5em);
+  grid-auto-columns: var(--card-width);
   gap: 0.75em;
   margin: 0;
   padding: 0.25em 0 0.75em;
@@ -70,7 +81,28 @@ button { font: inherit; color: inherit; background: none; border: 0; padding: 0;
   background: var(--tint);
 }
 [part=title] { font-weight: 600; line-height: 1.3 }
-[part=reason] { flex: 1; margin-bottom: 0.5em; line-height: 1.35; opacity: 0.85 }
-[part=reason]::first-letter { text-transform: uppercase }
-[part~=less] { position: relative; z-index: 2; align-self: start }
-`);
+[part~=reason] { margin-bottom: 0.5em; line-height: 1.35; opacity: 0.85 }
+[part~=reason]::first-letter { text-transform: uppercase }
+[part~=less] { position: relative; z-index: 2; align-self: start; margin-top: auto }
+[part=price] { margin-bottom: 0.25em }
+
+[part=track] { position: relative }
+[part~=arrow] {
+  position: absolute;
+  top: calc(var(--card-width) / 2 - 1em);
+  z-index: 3;
+  display: grid;
+  place-items: center;
+  width: 2.5em;
+  height: 2.5em;
+  border: 1px solid var(--line);
+  border-radius: 50%;
+  color: CanvasText;
+  background: Canvas;
+}
+[part~=arrow]::before { content: ""; padding: 0.25em; border: solid; border-width: 2px 2px 0 0; rotate: 45deg }
+[part~=previous] { inset-inline-start: 0.25em; rotate: 180deg }
+[part~=next] { inset-inline-end: 0.25em }
+[part~=arrow]:dir(rtl) { scale: -1 1 }
+@media (pointer: coarse) { [part~=arrow] { display: none } }
+`;

@@ -1,5 +1,23 @@
+import type { List, Schemas } from "../types.js";
+
+const HEADINGS = new Map([
+  ["similar", "Similar items"],
+  ["together", "Goes well with this"],
+  ["related", "You may also like"],
+  ["cart", "Goes well with your cart"],
+  ["popular", "Popular"],
+  ["trending", "Trending now"],
+  ["new", "New arrivals"],
+  ["again", "Take another look"],
+]);
+/** With these notices, the items are not what the row's name promises. */
+const SUBSTITUTE_NOTICES = ["signal_missing", "too_few_users"];
+
 const TEXTS = {
   heading: "Recommended for you",
+  previous: "Previous items",
+  next: "More items",
+  completes: "often bought with this kind of item",
   less: "Less of this",
   hidden: "{title} is hidden.",
   undo: "Undo",
@@ -28,7 +46,21 @@ export class RowTexts {
     return fillIn(this.#replacements.get(name) ?? TEXTS[name], values);
   }
 
-  explain(why: { key: string; text: string; values: Record<string, string> }): string {
+  chooseHeading(list: List | undefined): string {
+    const isSubstitute = list?.notices.some(({ key }) => SUBSTITUTE_NOTICES.includes(key));
+    const ofRow = list && !isSubstitute ? HEADINGS.get(list.row) : undefined;
+    return this.#replacements.get("heading") ?? ofRow ?? TEXTS.heading;
+  }
+
+  /** Returns an item's first reason. A pair of items says more than a pair of kinds, so it goes before that. */
+  explain(reasons: Schemas["Why"][]): string {
+    const [first] = reasons;
+    if (first?.key !== "completes") return first ? this.#translate(first) : "";
+    const pair = reasons.find(({ key }) => key.startsWith("bought_with"));
+    return pair ? this.#translate(pair) : this.get("completes", first.values);
+  }
+
+  #translate(why: Schemas["Why"]): string {
     const template = this.#replacements.get(why.key);
     return template === undefined ? why.text : fillIn(template, why.values);
   }
