@@ -45,20 +45,27 @@ pub(super) fn read_dataset(
     layout: &StateLayout,
 ) -> Result<Option<Dataset>, DevError> {
     let path = args.path.as_deref();
+    // A plain restart must not mix the demo into the operator's own data.
+    let is_plain_restart = args.data.is_none() && path.is_none() && !args.fresh;
+    let held = DatasetSummary::read(layout);
     let source = match args.data.as_deref() {
         _ if args.restore.is_some() => return Ok(None),
         Some("none") => return Ok(None),
         Some(name) => name.parse()?,
+        None if is_plain_restart && held.is_none() && layout.require_cluster().is_ok() => {
+            eprintln!(
+                "the cluster keeps its data; --data adds a data set, and --fresh starts over"
+            );
+            return Ok(None);
+        }
         None => DatasetSource::choose_default(path),
     };
     if path.is_some() && !matches!(source, DatasetSource::MovieLens | DatasetSource::BookCrossing) {
         eprintln!("--path is not used: only movielens and bookcrossing have a folder");
     }
     let dataset = data::load(&source, path)?;
-    // A plain restart must not mix the demo into the operator's own data.
-    let is_plain_restart = args.data.is_none() && path.is_none() && !args.fresh;
     if is_plain_restart
-        && let Some(held) = DatasetSummary::read(layout)
+        && let Some(held) = held
         && held.find_version(&LoadedDataset::new(&dataset, args.people)).is_none()
     {
         eprintln!("the cluster keeps {}; --fresh starts over", held.list_names());
