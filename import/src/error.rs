@@ -59,6 +59,16 @@ pub enum ReadError {
         /// The file's columns.
         found: String,
     },
+    /// Two columns can name the people, and their values disagree.
+    #[error(
+        "has two columns that can name the person, and they disagree: add --column 'person={one}' or --column 'person={other}'"
+    )]
+    AmbiguousPerson {
+        /// The column with the more usual name.
+        one: String,
+        /// Its rival.
+        other: String,
+    },
     /// A file of events was given as a catalog.
     #[error(
         "seems to hold events, since `{column}` names people: use `import events`, or insist with --column item=NAME"

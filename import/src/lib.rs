@@ -7,6 +7,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`text`] | compression, encodings, line ends, quotes |
+//! | `feed` | the bounded copy of a download |
 //! | `formats` | CSV, JSON, XML, spreadsheets and Parquet as one kind of table |
 //! | `columns` | the meaning of each column |
 //! | `values` | ids, times, kinds, numbers and flags |
@@ -15,6 +16,7 @@
 mod columns;
 mod error;
 mod events;
+mod feed;
 mod formats;
 mod items;
 mod options;
@@ -26,11 +28,13 @@ mod values;
 pub use columns::{ColumnChoice, ColumnRole, Interpretation};
 pub use error::ReadError;
 pub use events::{EventFile, EventOptions, EventRow, RatingScale};
+pub use feed::{FeedError, FeedLimits};
 pub use formats::SmallTable;
-pub use items::{ItemFile, ItemRow, ItemValue, SkuRow, VariantIndex};
+pub use items::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE, SkuRow, VariantIndex};
 pub use options::ReadOptions;
 pub use progress::ReadProgress;
 pub use report::{ReadSummary, RowGroup, RowReport};
+pub use values::currency::parse_currency;
 pub use values::kind::KindChoice;
 pub use values::time::DateOrder;
 pub use values::words::parse_age_band;

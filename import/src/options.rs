@@ -1,9 +1,13 @@
 //! The facts that a caller knows better than the file shows them.
 
+use std::fs::File;
+use std::sync::Arc;
+
 use encoding_rs::Encoding;
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::{ColumnChoice, DateOrder, ReadProgress};
+use crate::{ColumnChoice, ColumnRole, DateOrder, ReadProgress};
 
 /// The options for files of events and of items. By default the file decides.
 #[derive(Debug, Clone, Default)]
@@ -20,6 +24,17 @@ pub struct ReadOptions {
     pub date_order: Option<DateOrder>,
     /// The zone of times that name none. The default is UTC.
     pub time_zone: Option<TimeZone>,
+    /// The time at which a sale must hold. The default is the present.
+    pub now: Option<Timestamp>,
+    /// The copy of a feed. It is read in place of the path.
+    pub download: Option<Arc<File>>,
     /// The counter that shows how far the reader is.
     pub progress: ReadProgress,
+}
+
+impl ReadOptions {
+    /// Returns whether the caller named the column of a role, or said that it has none.
+    pub(crate) fn is_chosen(&self, role: ColumnRole) -> bool {
+        self.columns.iter().any(|choice| choice.role == role)
+    }
 }

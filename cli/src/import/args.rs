@@ -1,15 +1,19 @@
 //! The arguments of `bailiwick import`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bailiwick_client::RouterArgs;
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
     ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress, parse_age_band,
+    parse_currency,
 };
 use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
+
+use super::error::ImportError;
+use super::feed::fetch_feed;
 
 const TOKEN_HELP: &str = "Token with the scope `import` for events, or `items:write` for items. Give one for each domain. \
     A development cluster needs none";
@@ -40,7 +44,8 @@ pub(crate) struct ItemArgs {
 #[derive(Debug, Args)]
 #[command(mut_arg("token", |arg| arg.help(TOKEN_HELP)))]
 pub(crate) struct FileArgs {
-    /// CSV, TSV, JSON, XML, a spreadsheet or Parquet, also with gzip or zstd. `-` is standard input.
+    /// CSV, TSV, JSON, XML, a spreadsheet or Parquet, also with gzip or zstd. It can be an https address. `-` is
+    /// standard input.
     pub(super) file: PathBuf,
     /// Say what would be sent, and send nothing. It needs no cluster.
     #[arg(long)]
@@ -91,6 +96,9 @@ pub(crate) struct EventArgs {
     /// Person of a file that names none, such as an answer of GET /v1/me/export.
     #[arg(long, value_name = "SUB")]
     pub(super) person: Option<String>,
+    /// Currency of prices that name none, for example EUR.
+    #[arg(long, value_name = "CODE", value_parser = parse_currency_code)]
+    pub(super) currency: Option<&'static str>,
     /// Product export that tells which item each SKU belongs to. It is read, not imported.
     #[arg(long, value_name = "FILE")]
     pub(super) items: Option<PathBuf>,
@@ -105,16 +113,26 @@ pub(crate) struct EventArgs {
 }
 
 impl FileArgs {
-    pub(super) fn to_options(&self, progress: ReadProgress) -> ReadOptions {
-        ReadOptions {
+    /// Returns the options for the command's own file. It fetches a feed.
+    pub(super) fn prepare_file(&self, progress: ReadProgress) -> Result<ReadOptions, ImportError> {
+        Ok(ReadOptions {
             columns: self.columns.clone(),
             has_no_header: self.no_header,
             sheet: self.sheet.clone(),
-            encoding: self.encoding,
-            date_order: self.dates,
             time_zone: self.time_zone.clone(),
             progress,
-        }
+            ..self.prepare_other_file(&self.file)?
+        })
+    }
+
+    /// Returns the options that hold for any file of the same shop. It fetches a feed.
+    pub(super) fn prepare_other_file(&self, file: &Path) -> Result<ReadOptions, ImportError> {
+        Ok(ReadOptions {
+            encoding: self.encoding,
+            date_order: self.dates,
+            download: fetch_feed(file)?,
+            ..ReadOptions::default()
+        })
     }
 }
 
@@ -125,6 +143,10 @@ fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
 
 fn parse_home(text: &str) -> Result<String, &'static str> {
     place_to_code(text, None).ok_or("write a code such as DE or US-CA")
+}
+
+fn parse_currency_code(text: &str) -> Result<&'static str, &'static str> {
+    parse_currency(text).ok_or("write a code of ISO 4217, such as EUR or USD")
 }
 
 fn parse_age(text: &str) -> Result<&'static str, &'static str> {

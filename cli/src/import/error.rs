@@ -4,13 +4,17 @@ use std::path::{Path, PathBuf};
 
 use bailiwick_client::ClientError;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_import::ReadError;
+use bailiwick_import::{FeedError, ReadError};
+
+use super::feed::name_source;
 
 /// The reason why an import did not start, or did not end.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImportError {
     #[error("{} {source}", file.display())]
     Read { file: PathBuf, source: ReadError },
+    #[error("{} {source}", name.display())]
+    Feed { name: PathBuf, source: FeedError },
     #[error("{} can't be used: {problem}", file.display())]
     File { file: PathBuf, problem: String },
     #[error(
@@ -61,7 +65,7 @@ impl std::fmt::Display for ResumePoint {
 
 impl ImportError {
     pub(super) fn read_error(file: &Path) -> impl FnOnce(ReadError) -> Self {
-        move |source| Self::Read { file: file.to_owned(), source }
+        move |source| Self::Read { file: name_source(file), source }
     }
 
     pub(super) fn file_error<E: std::fmt::Display>(file: &Path) -> impl FnOnce(E) -> Self {

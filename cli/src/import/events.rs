@@ -2,8 +2,7 @@
 
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
-    ColumnRole, EventFile, EventOptions, EventRow, Interpretation, ItemFile, ReadOptions,
-    ReadSummary, RowReport,
+    ColumnRole, EventFile, EventOptions, EventRow, Interpretation, ItemFile, ReadSummary, RowReport,
 };
 
 use super::args::EventArgs;
@@ -25,9 +24,9 @@ pub(super) fn import_events(
     let options = build_options(args)?;
     let has_variants = !options.variants.is_empty();
     let file = with_spinner(|progress| {
-        EventFile::open(&common.file, &common.to_options(progress), options)
-    });
-    let file = file.map_err(ImportError::read_error(&common.file))?;
+        let read = common.prepare_file(progress)?;
+        EventFile::open(&common.file, &read, options).map_err(ImportError::read_error(&common.file))
+    })?;
     output.show_interpretation(&common.file, &interpret_file(&file, args, has_variants))?;
     match clients {
         Some(clients) => send_file(&file, args, clients, output),
@@ -43,12 +42,7 @@ pub(super) fn import_events(
 fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
     let mut variants = dev_variants::load_variants(&args.common.cluster)?;
     if let Some(path) = &args.items {
-        let shared = args.common.to_options(Default::default());
-        let options = ReadOptions {
-            encoding: shared.encoding,
-            date_order: shared.date_order,
-            ..ReadOptions::default()
-        };
+        let options = args.common.prepare_other_file(path)?;
         ItemFile::open(path, &options)
             .map_err(ImportError::read_error(path))?
             .update_variants(&mut variants);
@@ -57,6 +51,7 @@ fn build_options(args: &EventArgs) -> Result<EventOptions, ImportError> {
         kinds: args.kinds.clone(),
         scale: args.scale,
         person: args.person.clone(),
+        currency: args.currency,
         variants,
         is_literal: false,
         gives_undone: !args.common.dry_run,
@@ -167,11 +162,16 @@ fn decide_home(
 
 fn format_row(row: &EventRow) -> String {
     let value = row.value.map(|value| value.to_string());
+    let amount = row
+        .price
+        .zip(row.currency)
+        .map(|(price, currency)| format!("{} × {price:.2} {currency}", row.quantity.unwrap_or(1)));
     let parts = [
         Some(row.person.as_str()),
         Some(row.kind),
         Some(&row.item),
         value.as_deref(),
+        amount.as_deref(),
         row.at.as_deref(),
         row.title.as_deref(),
     ];

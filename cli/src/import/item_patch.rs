@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_import::ColumnRole::{self, *};
-use bailiwick_import::{ItemFile, ItemRow, ItemValue};
+use bailiwick_import::{ItemFile, ItemRow, ItemValue, REGULAR_PRICE};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::mark_present;
 
@@ -21,7 +21,10 @@ pub(super) fn row_to_patch(
         Some(value).filter(|value| *value > 0 || roles.iter().copied().any(is_cleared))
     };
     let to_attributes = |values: BTreeMap<String, Option<ItemValue>>| {
-        let values = values.into_iter().filter(|(_, value)| value.is_some() || file.is_table());
+        // The end of a sale clears the regular price, also in a feed.
+        let values = values
+            .into_iter()
+            .filter(|(name, value)| value.is_some() || file.is_table() || name == REGULAR_PRICE);
         values.map(|(name, value)| (name, value.map(value_to_proto).unwrap_or_default())).collect()
     };
     let skus =

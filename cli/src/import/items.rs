@@ -69,8 +69,10 @@ pub(super) fn import_items(
 ) -> Result<(), ImportError> {
     let args = &flags.common;
     let clients = (!args.dry_run).then(|| ClusterClients::connect(&args.cluster)).transpose()?;
-    let file = with_spinner(|progress| ItemFile::open(&args.file, &args.to_options(progress)));
-    let file = file.map_err(ImportError::read_error(&args.file))?;
+    let file = with_spinner(|progress| {
+        let options = args.prepare_file(progress)?;
+        ItemFile::open(&args.file, &options).map_err(ImportError::read_error(&args.file))
+    })?;
     if flags.replace && file.is_partial() {
         return Err(ImportError::NoTitles);
     }

@@ -10,6 +10,7 @@ mod error;
 mod event_sink;
 mod event_spool;
 mod events;
+mod feed;
 mod full_export;
 mod homes;
 mod item_patch;

@@ -7,6 +7,7 @@ use bailiwick_import::{Interpretation, ReadSummary, RowGroup};
 use serde::Serialize;
 
 use super::error::ImportError;
+use super::feed::name_source;
 
 /// The rows that a dry run shows without `--json`.
 const EXAMPLE_ROWS: u64 = 5;
@@ -73,7 +74,7 @@ impl<'a> ImportOutput<'a> {
         interpretation: &Interpretation,
     ) -> io::Result<()> {
         let out = if self.is_json { &mut self.stderr } else { &mut self.stdout };
-        writeln!(out, "{}: {}", file.display(), interpretation.format)?;
+        writeln!(out, "{}: {}", name_source(file).display(), interpretation.format)?;
         for (role, names) in &interpretation.columns {
             writeln!(out, "  {:<12} {names}", role.as_str())?;
         }

@@ -10,4 +10,5 @@
 )]
 
 mod import;
+mod import_feed;
 mod policy;

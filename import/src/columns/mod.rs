@@ -2,13 +2,14 @@
 
 mod headerless;
 mod names;
+mod rivals;
 mod role;
 mod vocabulary;
 
 pub(crate) use names::{count_known_names, fold_name, is_list_of_events};
 pub(crate) use role::FileContent;
 pub use role::{ColumnChoice, ColumnRole};
-pub(crate) use vocabulary::{COLORS, PLAY_HINTS, PURCHASE_HINTS, SIZES};
+pub(crate) use vocabulary::{COLORS, PLAY_HINTS, PURCHASE_HINTS, SALE_PRICES, SIZES, VAGUE_TOTALS};
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -128,6 +129,12 @@ impl ColumnMap {
         if !self.is_used(column) {
             self.0.entry(role).or_insert_with(|| vec![column]);
         }
+    }
+
+    /// Makes a column the only one of a role, and takes its other role away.
+    pub(crate) fn reassign_column(&mut self, column: usize, role: ColumnRole) {
+        self.0.values_mut().for_each(|columns| columns.retain(|own| *own != column));
+        self.0.insert(role, vec![column]);
     }
 
     pub(crate) fn remove_role(&mut self, role: ColumnRole) {

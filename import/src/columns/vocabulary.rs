@@ -58,6 +58,11 @@ pub(super) const EVENT_LISTS: &str =
 /// Names that count only if the values fit the role.
 pub(crate) const VAGUE_NAMES: &str = "type typ tipo art name action activity status state note nota voto rate score \
     value eventvalue label data day created published visibility region";
+/// Names of the sum of one line, or of a whole order.
+pub(crate) const VAGUE_TOTALS: &str =
+    "totalprice total amount revenue gesamtpreis betrag umsatz montant importe";
+/// Names of prices that hold only during a sale.
+pub(crate) const SALE_PRICES: &str = "saleprice specialprice angebotspreis";
 /// Names of columns that only lists of purchases have.
 pub(crate) const PURCHASE_HINTS: &str = "order purchase invoice bought bestell rechnung kauf commande achat pedido \
     compra ordine lineitem transaction quantity qty price preis prix precio prezzo prijs preco amount revenue \
@@ -196,6 +201,32 @@ pub(super) const EVENT_NAMES: Vocabulary = &[
             "consent personalizationconsent personalisationconsent einwilligung consentement consentimiento",
         )],
     ),
+    (
+        Price,
+        &[
+            Pair("lineitem unit item product", "price unitprice"),
+            Exact(
+                "priceincltax itemcost einzelpreis stuckpreis prixunitaire preciounitario prezzounitario price preis \
+            prix precio prezzo prijs preco цена 单价 価格",
+            ),
+        ],
+    ),
+    (
+        LineTotal,
+        &[
+            Pair("lineitem line row item", "totalincltax total subtotal amount revenue"),
+            Exact(VAGUE_TOTALS),
+        ],
+    ),
+    (
+        Currency,
+        &[
+            Pair("order lineitem item", "currency currencycode"),
+            Exact(
+                "currency currencycode currencyisocode wahrung devise moneda moeda valuta waluta валюта",
+            ),
+        ],
+    ),
 ];
 
 pub(super) const ITEM_NAMES: Vocabulary = &[
@@ -239,10 +270,16 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
     (
         Sku,
         &[Exact(
-            "sku variantsku productnumber variantid variantbarcode artikelnummer ugs reference ean gtin barcode id",
+            "sku variantsku productnumber variantid variantbarcode productcodesku artikelnummer ugs reference referenceno ean ean13 gtin barcode id",
         )],
     ),
     (Parent, &[Exact("parent parentid parentsku postparent ubergeordnetesprodukt")]),
+    (
+        Children,
+        &[Exact(
+            "configurablevariations variations children childskus childids variantskus variantids",
+        )],
+    ),
     (Group, &[Exact("itemgroupid productgroupid groupid")]),
     (
         Available,
@@ -251,7 +288,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         publishedononlinestore status poststatus active isactive enabled visible isvisible productvisible visibility \
         visibilityincatalog catalogvisibility productonline verfugbar verfugbarkeit lieferbar aktiv vorratig \
         veroffentlicht sichtbarkeitimkatalog disponible disponibilite disponibile disponivel enstock actif activo attivo \
-        publie publicado beschikbaar",
+        publie publicado beschikbaar variantavailable availablefororder allowpurchases",
         )],
     ),
     (
@@ -265,13 +302,14 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         &[Exact(
             "stock stockquantity stocklevel currentstock currentstocklevel variantinventoryqty \
         variantinventoryquantity inventoryquantity inventory qty quantity bestand lagerbestand quantite existencias \
-        giacenza estoque voorraad остаток 库存 在庫",
+        giacenza estoque voorraad остаток 库存 在庫 onhand",
         )],
     ),
     (
         Backorder,
         &[Exact(
-            "variantinventorypolicy backordersallowed allowbackorders backorders continuesellingwhenoutofstock",
+            "variantinventorypolicy backordersallowed allowbackorders backorders continuesellingwhenoutofstock \
+        inventorypolicy actionwhenoutofstock",
         )],
     ),
     (
@@ -300,13 +338,46 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         yearofpublication releaseyear year erscheinungsjahr jahr annee published",
         )],
     ),
-    (Tracking, &[Exact("inventorytracking trackinventory")]),
     (
-        Price,
+        Tracking,
         &[Exact(
-            "saleprice specialprice variantprice price regularprice pricegross preis verkaufspreis prix precio prezzo prijs preco цена 价格",
+            "inventorytracking trackinventory variantinventorytracker inventorytracker variantinventorymanagement \
+        inventorymanagement managestock trackstock trackquantity iscloseout",
         )],
     ),
+    (
+        Price,
+        &[
+            Exact(SALE_PRICES),
+            Exact(
+                "variantprice price regularprice pricegross pricetaxincluded pricetaxexcluded regularerpreis preis \
+        verkaufspreis prix precio prezzo prijs preco цена 价格",
+            ),
+        ],
+    ),
+    (
+        RegularPrice,
+        &[Exact(
+            "variantcompareatprice compareatprice listprice originalprice oldprice streichpreis",
+        )],
+    ),
+    (
+        SaleStart,
+        &[
+            Pair("sale saleprice special specialprice", "start starts startdate from fromdate"),
+            Exact(
+                "datesalepricestarts dateonsalefrom salepricedatesfrom datumandemangebotspreisbeginnt",
+            ),
+        ],
+    ),
+    (
+        SaleEnd,
+        &[
+            Pair("sale saleprice special specialprice", "end ends enddate to todate until"),
+            Exact("datesalepriceends dateonsaleto salepricedatesto datumandemangebotspreisendet"),
+        ],
+    ),
+    (SalePeriod, &[Exact("salepriceeffectivedate")]),
     (
         Image,
         &[Exact(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use csv::StringRecord;
 use sha2::{Digest as _, Sha256};
 
+use super::money::LineAmount;
 use super::{EventFile, EventRow};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
@@ -22,7 +23,7 @@ const UNKNOWN_AGE: &str = "the age is not understood; write years, or a band suc
 const UNKNOWN_CONSENT: &str =
     "the consent is not understood; write none, granted, refused, withdrawn or parental";
 /// The facts that shops write only into the first row of an order.
-const ORDER_ROLES: [ColumnRole; 6] = [Person, Time, Home, Region, Age, Consent];
+const ORDER_ROLES: [ColumnRole; 7] = [Person, Time, Home, Region, Age, Consent, Currency];
 
 pub(super) struct EventConverter<'a> {
     file: &'a EventFile,
@@ -69,16 +70,7 @@ impl<'a> EventConverter<'a> {
             .map(|item| layout.item_ids.parse_id(Some(item.trim())));
         let items = items.collect::<Result<Vec<_>, _>>()?;
         let kind = self.check_action(action, cells)?;
-        let undone_state = self.find_undone_state(cells).filter(|_| kind != "rate");
-        if let Some(state) = undone_state.filter(|_| kind != "purchase") {
-            return Err(format!("the order was {state}"));
-        }
-        if kind == "purchase"
-            && undone_state.is_none()
-            && self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false)
-        {
-            return Err("a return: the quantity is not above 0".to_owned());
-        }
+        let undone_state = self.check_order(kind, cells)?;
         let at = self.read_time(cells)?;
         let parse = |role, parse: fn(&str) -> Option<&'static str>, problem: &'static str| {
             self.read_value(cells, role).map(|text| parse(text).ok_or(problem)).transpose()
@@ -89,6 +81,8 @@ impl<'a> EventConverter<'a> {
         if undone_state.is_none() {
             self.add_remarks(line, &person, &items, at.is_some());
         }
+        let is_priced = kind == "purchase" && items.len() == 1;
+        let amount = if is_priced { self.read_amount(line, cells) } else { LineAmount::default() };
         let title = layout.columns.read_cells(cells, Title).next().filter(|_| items.len() == 1);
         let text = |role| self.read_value(cells, role).map(str::to_owned);
         let build = |written: &str| {
@@ -110,6 +104,9 @@ impl<'a> EventConverter<'a> {
                 at: at.clone(),
                 title,
                 id: String::new(),
+                price: amount.price,
+                quantity: amount.quantity,
+                currency: amount.currency,
                 order: (kind == "purchase" && !self.order.id.is_empty())
                     .then(|| shorten_id(Sha256::new_with_prefix(&self.order.id))),
                 home: text(Home),
@@ -121,6 +118,31 @@ impl<'a> EventConverter<'a> {
             EventRow { id: self.derive_id(&event, written, cells), ..event }
         };
         Ok(items.into_iter().map(build).collect())
+    }
+
+    /// Returns the state that takes a purchase back, unless the order makes the row no event.
+    fn check_order(
+        &self,
+        kind: &str,
+        cells: &StringRecord,
+    ) -> Result<Option<&'static str>, String> {
+        let is_return =
+            || self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false);
+        match self.find_undone_state(cells).filter(|_| kind != "rate") {
+            Some(state) if kind != "purchase" => Err(format!("the order was {state}")),
+            None if kind == "purchase" && is_return() => {
+                Err("a return: the quantity is not above 0".to_owned())
+            }
+            state => Ok(state),
+        }
+    }
+
+    fn read_amount(&mut self, line: u64, cells: &StringRecord) -> LineAmount {
+        let (amount, remark) = self.file.read_amount(cells, self.read_value(cells, Currency));
+        if let Some(remark) = remark.filter(|_| self.find_undone_state(cells).is_none()) {
+            self.remarks.add_row(line, remark);
+        }
+        amount
     }
 
     fn add_remarks(&mut self, line: u64, person: &str, items: &[&str], has_time: bool) {

@@ -56,6 +56,13 @@ impl EventLayout {
         if options.person.is_none() {
             columns.require_role(table, Person, PERSON_ADVICE)?;
         }
+        if !options.is_literal {
+            columns.settle_person(table, read, notes)?;
+        }
+        if options.kinds.iter().all(|choice| choice.name.is_none()) {
+            columns.settle_kind(table, read, notes);
+        }
+        columns.settle_amounts(table, read);
         let is_native = columns.name_of(table, Item) == "item"
             && columns.name_of(table, Kind) == "kind"
             && table.naming == ColumnNaming::Paths;

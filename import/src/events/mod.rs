@@ -3,6 +3,7 @@
 mod convert;
 mod distinct;
 mod layout;
+mod money;
 mod scale;
 mod survey;
 
@@ -33,6 +34,8 @@ pub struct EventOptions {
     pub scale: Option<RatingScale>,
     /// The person of rows that name none.
     pub person: Option<String>,
+    /// The currency of prices that name none, as a code of ISO 4217.
+    pub currency: Option<&'static str>,
     /// The items that SKUs stand for.
     pub variants: VariantIndex,
     /// Whether the file was written for this program. Then ids and titles stay untouched, and any number is a time.
@@ -66,6 +69,15 @@ pub struct EventRow {
     pub title: Option<String>,
     /// An id that is the same whenever this event is read.
     pub id: String,
+    /// The price of one piece of a purchase, from 0 to 10⁹. It comes only with a currency.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price: Option<f64>,
+    /// The number of pieces of a purchase, from 1 to 10⁶.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quantity: Option<u32>,
+    /// The price's currency, as a code of ISO 4217.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<&'static str>,
     /// A hash of the order's id, for a purchase that names one.
     #[serde(skip)]
     pub order: Option<String>,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use csv::StringRecord;
 
 use super::layout::EventLayout;
+use super::money::OrderCurrencies;
 use super::scale::ScaleSurvey;
 use crate::ColumnRole::*;
 use crate::values::date_survey::DateSurvey;
@@ -19,6 +20,7 @@ pub(super) struct EventSurvey {
     pub(super) rows: u64,
     pub(super) dates: DateSurvey,
     pub(super) ratings: ScaleSurvey,
+    pub(super) currencies: OrderCurrencies,
     pub(super) has_homes: bool,
     pub(super) has_ratings: bool,
     has_addresses: bool,
@@ -30,6 +32,7 @@ impl EventSurvey {
     pub(super) fn add_row(&mut self, layout: &EventLayout, line: u64, cells: &StringRecord) {
         let value = |role| layout.columns.read_value(cells, role);
         self.has_homes |= value(Home).is_some();
+        self.currencies.add_row(&layout.columns, cells);
         if value(Item).is_none() {
             return;
         }

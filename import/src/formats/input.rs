@@ -7,8 +7,8 @@ use std::path::Path;
 use encoding_rs::Encoding;
 
 use super::header::HEAD_ROWS;
-use crate::ReadError;
 use crate::text::{Container, LINE_BYTES_MAX, TextLine, TextReader, unpack_bytes};
+use crate::{ReadError, ReadOptions};
 
 /// An open file. Its readers share one position, so only one may be in use.
 pub(super) struct InputFile {
@@ -18,11 +18,10 @@ pub(super) struct InputFile {
 
 impl InputFile {
     /// Opens a file. A pipe is copied first. So is a packed file whose format needs random access.
-    pub(super) fn open(
-        path: &Path,
-        encoding: Option<&'static Encoding>,
-    ) -> Result<(Self, Container), ReadError> {
-        let file = if path == Path::new("-") {
+    pub(super) fn open(path: &Path, options: &ReadOptions) -> Result<(Self, Container), ReadError> {
+        let file = if let Some(download) = &options.download {
+            download.try_clone()?
+        } else if path == Path::new("-") {
             copy_to_file(std::io::stdin())?
         } else {
             File::open(path)?
@@ -32,7 +31,7 @@ impl InputFile {
             return Err(ReadError::UnsupportedFormat("a folder: name one file in it"));
         }
         let file = if metadata.is_file() { file } else { copy_to_file(file)? };
-        let mut input = Self { file, encoding };
+        let mut input = Self { file, encoding: options.encoding };
         let bytes = unpack_bytes(input.rewind_file()?)?;
         let container = bytes.detect_container()?;
         if bytes.was_packed && container != Container::Text {

@@ -84,7 +84,7 @@ impl Table {
         content: FileContent,
         options: &ReadOptions,
     ) -> Result<Self, ReadError> {
-        let (input, container) = InputFile::open(path, options.encoding)?;
+        let (input, container) = InputFile::open(path, options)?;
         let table = match container {
             Container::Text => open_text(input, content, options)?,
             Container::Workbook => workbook::open_sheet(&input, content, options)?,

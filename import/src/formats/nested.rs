@@ -16,6 +16,9 @@ const COLUMNS_MAX: usize = 2000;
 /// The longest path that is read. Each column below a field repeats its name.
 const PATH_BYTES_MAX: usize = 1024;
 
+/// The most variants that get a row each, as in Shopify. Each row repeats its product's fields.
+const VARIANTS_MAX: usize = 2048;
+
 /// A value in JSON, XML or Parquet. A missing value is an empty text.
 #[derive(Debug, Clone)]
 pub(super) enum NestedValue {
@@ -113,7 +116,19 @@ impl<S: RecordSource> RowSource for NestedRows<S> {
 }
 
 impl<S> NestedRows<S> {
-    /// Adds a value to `cells`. An order gives one row for each of its products. Other lists share one cell.
+    /// Returns whether a list holds the products of an order, or the variants of a product.
+    fn is_list_of_rows(&self, path: &str, list: &[NestedValue]) -> bool {
+        match self.content {
+            FileContent::Events => is_list_of_events(path),
+            FileContent::Items => {
+                matches!(path, "variants" | "product.variants")
+                    && list.len() <= VARIANTS_MAX
+                    && matches!(list.first(), Some(NestedValue::Object(_)))
+            }
+        }
+    }
+
+    /// Adds a value to `cells`. A list of rows gives one row for each element. Other lists share one cell.
     fn flatten_value(
         &self,
         value: &NestedValue,
@@ -123,9 +138,7 @@ impl<S> NestedRows<S> {
     ) -> ControlFlow<()> {
         let mut parts = Vec::new();
         walk_value(value, &mut path, &mut |path, value| match value {
-            NestedValue::List(list)
-                if self.content == FileContent::Events && is_list_of_events(path) =>
-            {
+            NestedValue::List(list) if self.is_list_of_rows(path, list) => {
                 parts.extend(list.iter().map(|part| (path.to_owned(), part)));
                 false
             }

@@ -8,8 +8,8 @@ use csv::StringRecord;
 use super::continue_if;
 use super::input::{InputFile, is_remark};
 use super::workbook::{COLUMNS_MAX, Workbook, weigh_row};
-use crate::ReadError;
 use crate::text::{Container, RowProblem, RowSplitter, Separator, TextLine};
+use crate::{ReadError, ReadOptions};
 
 /// The most memory of the rows, about.
 const TABLE_BYTES_MAX: usize = 64 << 20;
@@ -30,7 +30,7 @@ impl SmallTable {
     /// # Errors
     /// [`ReadError`] if the file is empty, damaged, too large, or no table.
     pub fn read(path: &Path, count_known_names: fn(&[String]) -> usize) -> Result<Self, ReadError> {
-        match InputFile::open(path, None)? {
+        match InputFile::open(path, &ReadOptions::default())? {
             (input, Container::Text) => read_text(&input, count_known_names),
             (input, Container::Workbook) => read_workbook(&input, count_known_names),
             (_, Container::Parquet) => Err(ReadError::UnsupportedFormat("Parquet: export CSV")),

@@ -8,19 +8,17 @@ use std::collections::BTreeMap;
 use csv::StringRecord;
 
 use super::categories::split_categories;
-use super::offers::is_stock_verdict;
-use super::variants::{ItemLimits, Offer, ProductGroup, RowFacts, StockTracking};
+use super::variants::{ItemLimits, ProductGroup, RowFacts};
 use super::{ItemLayout, ItemRow, ItemValue};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
 use crate::columns::fold_name;
 use crate::formats::LIST_SEPARATOR;
-use crate::values::date_survey::TimeRules;
 use crate::values::id::unwrap_id;
 use crate::values::number::parse_number;
 use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
 use crate::values::time::{parse_time, parse_year};
-use crate::values::words::{parse_availability, parse_flag, parse_language};
+use crate::values::words::{parse_flag, parse_language};
 
 /// The start of the names of columns that become attributes.
 pub(super) const ATTRIBUTE_PREFIX: &str = "attributes.";
@@ -43,7 +41,7 @@ impl ItemLayout {
     }
 
     /// Returns the values of a role, each with the name of its column.
-    fn read_named_values<'a>(
+    pub(super) fn read_named_values<'a>(
         &'a self,
         cells: &'a StringRecord,
         role: ColumnRole,
@@ -75,7 +73,9 @@ impl ItemLayout {
             Some(_) => {
                 Some(product.clone().ok_or("a variant or a picture without a product above it")?)
             }
-            None => find_other(Parent).map(str::to_owned),
+            None => find_other(Parent)
+                .or_else(|| self.find_listing_parent(cells, own_id.as_ref().ok()?))
+                .map(str::to_owned),
         };
         if row_type.as_ref().is_some_and(|own| !has_word("variant sku", own)) {
             return Ok(RowFacts { number, parent, image, ..RowFacts::default() });
@@ -88,6 +88,10 @@ impl ItemLayout {
         if !has_title && crate::values::words::is_sum_label(id) {
             return Err("a sum, not an item".to_owned());
         }
+        if self.store_view.and_then(|column| present_value(cells.get(column)?)).is_some() {
+            let id = id.to_owned();
+            return Ok(RowFacts { number, id, parent, is_variant: true, ..RowFacts::default() });
+        }
         let mut skus =
             Vec::from_iter(self.read_values(cells, Sku).filter_map(unwrap_id).map(str::to_owned));
         // Below a row type, variants are numbered apart from products.
@@ -96,54 +100,30 @@ impl ItemLayout {
             (None, Some(_)) if row_type.is_none() => skus.push(id.to_owned()),
             _ => {}
         }
-        let mut offer = Offer { sku: skus.first().cloned(), ..self.read_offer(cells)? };
+        let mut offer = self.read_offer(cells, skus.first())?;
         if group.is_some() || parent.is_some() {
             offer.is_in_stock =
-                offer.is_in_stock.into_iter().chain(self.read_availability(cells, false)?).min();
+                offer.is_in_stock.into_iter().chain(self.read_publication(cells, true)?).min();
         }
-        let tracking = self.columns.read_value(cells, Tracking).map(fold_text).and_then(|own| {
-            match own.as_str() {
-                "none" => Some(StockTracking::Nothing),
-                "product" | "byproduct" => Some(StockTracking::Product),
-                _ => None,
-            }
-        });
-        let (id, is_grouped, limits) =
-            (group.unwrap_or(id).to_owned(), group.is_some(), self.read_limits(cells)?);
         Ok(RowFacts {
             number,
-            id,
+            id: group.unwrap_or(id).to_owned(),
             parent,
+            is_variant: !skus.is_empty() || self.stock.is_variant_row(&offer),
             skus,
             has_title,
-            is_grouped,
-            tracking,
+            is_grouped: group.is_some(),
+            tracking: self.read_product_tracking(cells),
             image,
-            limits,
+            limits: self.read_limits(cells)?,
             offer,
         })
     }
 
-    /// Reads the columns that tell the stock in words, or else those that tell whether the item is published.
-    pub(super) fn read_availability(
-        &self,
-        cells: &StringRecord,
-        of_stock: bool,
-    ) -> Result<Option<bool>, String> {
-        let problem = |name: &str| format!("`{name}` is not understood; write true or false");
-        let mut verdicts = Vec::new();
-        for (text, name) in self
-            .read_named_values(cells, Available)
-            .filter(|(_, name)| is_stock_verdict(name) == of_stock)
-        {
-            // Magento writes 2 for a product that is switched off.
-            let is_off = text == "2" && has_word("productonline status", &fold_text(name));
-            verdicts.push(parse_availability(text).ok_or_else(|| problem(name))? && !is_off);
-        }
-        for (text, name) in self.read_named_values(cells, Hidden).filter(|_| !of_stock) {
-            verdicts.push(!parse_flag(text).ok_or_else(|| problem(name))?);
-        }
-        Ok(verdicts.into_iter().min())
+    /// Returns the product that lists this row among its variants, by id or by SKU.
+    fn find_listing_parent(&self, cells: &StringRecord, id: &str) -> Option<&str> {
+        let mut names = [id].into_iter().chain(self.read_values(cells, Sku).take(1));
+        names.find_map(|name| self.children.find_parent(name)).filter(|parent| *parent != id)
     }
 
     fn read_limits(&self, cells: &StringRecord) -> Result<ItemLimits, String> {
@@ -212,7 +192,7 @@ impl ItemLayout {
             self.table.names.iter().zip(cells).enumerate().filter(|(_, (_, cell))| !cell.is_empty())
         {
             let is_offer = || {
-                [Price, Size, Color, Image, Link, Tags]
+                [Price, RegularPrice, Size, Color, Image, Link, Tags]
                     .iter()
                     .any(|role| self.columns.columns_of(*role).contains(&column))
             };
@@ -248,11 +228,14 @@ impl ItemLayout {
         line: u64,
         (facts, group): (RowFacts, &ProductGroup),
         cells: &StringRecord,
-        times: &TimeRules,
         remarks: &mut RowReport,
     ) -> Result<ItemRow, String> {
         let parse_instant = |text: &str| {
-            Some(times.resolve_time(parse_year(text).or_else(|| parse_time(text))?)?.to_string())
+            Some(
+                self.times
+                    .resolve_time(parse_year(text).or_else(|| parse_time(text))?)?
+                    .to_string(),
+            )
         };
         let mut or_remark = |field: Result<Option<String>, String>| {
             field
@@ -261,7 +244,7 @@ impl ItemLayout {
         };
         or_remark(self.read_address(cells, Image).transpose());
         let link = or_remark(self.read_address(cells, Link).transpose());
-        let is_listed = if facts.is_grouped { None } else { self.read_availability(cells, false)? };
+        let is_listed = if facts.is_grouped { None } else { self.read_publication(cells, false)? };
         let description =
             self.read_values(cells, Description).next().map(|text| text.replace("\\n", " "));
         let mut categories = self

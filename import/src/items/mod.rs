@@ -1,10 +1,16 @@
 //! Files of items.
 
 mod categories;
+mod children;
 mod fields;
+mod layout;
 mod offers;
+mod options;
+mod prices;
+mod stock;
 mod variants;
 
+pub use prices::REGULAR_PRICE;
 pub use variants::VariantIndex;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,22 +20,12 @@ use std::path::Path;
 use csv::StringRecord;
 use serde::{Serialize, Serializer};
 
-use self::offers::OptionColumns;
+use self::layout::ItemLayout;
+use self::options::OptionColumns;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
-use crate::columns::{ColumnMap, FileContent, fold_name};
-use crate::formats::{ColumnNaming, Table};
-use crate::values::date_survey::{DateSurvey, TimeRules};
-use crate::values::id::IdParser;
-use crate::values::text::{fold_text, has_word};
-use crate::values::time::parse_time;
+use crate::formats::ColumnNaming;
 use crate::{Interpretation, ReadError, ReadOptions, ReadSummary, RowReport};
-
-/// The columns that make a file without titles a list of changes.
-const CHANGING_ROLES: [ColumnRole; 9] =
-    [Stock, Available, Hidden, Price, MinAge, BarredIn, ExpiresAt, Image, Tags];
-/// The types by which shop programs tell how a product is stored or shipped.
-const PROGRAM_TYPES: &str = "simple variable variation grouped external configurable bundle virtual downloadable physical digital";
 
 /// One item, with the fields of `PUT /v1/items`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -113,80 +109,14 @@ fn write_present<S: Serializer>(
     writer.collect_map(values.iter().filter(|(_, value)| value.is_some()))
 }
 
-/// A table of items with the meanings of its columns.
-struct ItemLayout {
-    table: Table,
-    columns: ColumnMap,
-    ids: IdParser,
-    options: Vec<OptionColumns>,
-    /// Whether the file has no titles, and only changes items, as a list of prices does.
-    is_partial: bool,
-}
-
 /// A file of items that was checked to its end.
 pub struct ItemFile {
     layout: ItemLayout,
     groups: ProductGroups,
     /// The ids of the rows that could not be read.
     unread_ids: BTreeSet<String>,
-    times: TimeRules,
     row_count: u64,
     notes: Vec<String>,
-}
-
-impl ItemLayout {
-    fn open(path: &Path, options: &ReadOptions) -> Result<Self, ReadError> {
-        let table = Table::open(path, FileContent::Items, options)?;
-        let mut columns = ColumnMap::recognize(&table, FileContent::Items, &options.columns)?;
-        columns.require_role(&table, Item, "name it with --column item=NAME")?;
-        // The wrong file would overwrite titles and prices.
-        let is_chosen = |role| options.columns.iter().any(|choice| choice.role == role);
-        let as_events = ColumnMap::recognize(&table, FileContent::Events, &[])?;
-        if table.naming != ColumnNaming::Numbers
-            && as_events.has_role(Person)
-            && as_events.has_role(Item)
-            && !is_chosen(Item)
-        {
-            return Err(ReadError::EventsAsItems {
-                column: as_events.name_of(&table, Person).to_owned(),
-            });
-        }
-        let is_partial = !(is_chosen(Title)
-            || [Title, Category, Vector].iter().any(|role| columns.has_role(*role)));
-        if is_partial && !CHANGING_ROLES.iter().any(|role| columns.has_role(*role)) {
-            columns.require_role(&table, Title, "name it with --column title=NAME, or store items without titles with --column title=")?;
-        }
-        // A product with variants has no pieces of its own, so the shop's verdict beats the count.
-        let is_verdict = |column: &usize| {
-            ["instock", "isinstock", "stockstatus"]
-                .contains(&fold_name(table.column_name(*column)).as_str())
-        };
-        if !is_chosen(Stock) && columns.columns_of(Available).iter().any(is_verdict) {
-            columns.remove_role(Stock);
-        }
-        let has_only = |column, words| {
-            let mut values = table.sample_values(column).peekable();
-            values.peek().is_some()
-                && values.all(|value| {
-                    has_word(words, &fold_text(value.split(',').next().unwrap_or_default()))
-                })
-        };
-        if !is_chosen(ProductType)
-            && columns.columns_of(ProductType).iter().all(|column| has_only(*column, PROGRAM_TYPES))
-        {
-            columns.remove_role(ProductType);
-        }
-        for (column, name) in table.names.iter().enumerate() {
-            if has_word("item itemtype", &fold_name(name))
-                && has_only(column, "product variant sku image video rule")
-            {
-                columns.assign_if_free(RowType, column);
-            }
-        }
-        let (ids, options) =
-            (IdParser::new(&table, &columns, Item, false), offers::find_option_columns(&table));
-        Ok(Self { table, columns, ids, options, is_partial })
-    }
 }
 
 impl ItemFile {
@@ -195,12 +125,11 @@ impl ItemFile {
     /// # Errors
     /// [`ReadError`] if the file is damaged, holds no items, or can be read in two ways.
     pub fn open(path: &Path, options: &ReadOptions) -> Result<Self, ReadError> {
-        let layout = ItemLayout::open(path, options)?;
-        let (mut groups, mut dates, mut row_count) =
-            (ProductGroups::default(), DateSurvey::default(), 0);
-        let mut notes = Vec::from_iter(layout.ids.to_note());
+        let mut notes = Vec::new();
+        let layout = ItemLayout::open(path, options, &mut notes)?;
+        let (mut groups, mut row_count) = (ProductGroups::default(), 0);
         let (mut product, mut ids) = (None, BTreeSet::new());
-        notes.extend(layout.table.scan_rows(&mut |line, cells| {
+        notes.extend(layout.table.scan_rows(&mut |_, cells| {
             row_count += 1;
             ids.extend(
                 cells
@@ -212,17 +141,10 @@ impl ItemFile {
                 && let Ok(facts) = layout.read_facts(row_count, cells, &mut product)
             {
                 groups.add_row(facts);
-                let texts =
-                    [PublishedAt, ExpiresAt].map(|role| layout.columns.read_value(cells, role));
-                texts
-                    .into_iter()
-                    .flatten()
-                    .filter_map(parse_time)
-                    .for_each(|time| dates.add_time(line, time));
             }
             ControlFlow::Continue(())
         })?);
-        groups.join_variants();
+        groups.join_variants(layout.children.list_offers());
         ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
             let effect = if layout.is_partial {
@@ -232,21 +154,14 @@ impl ItemFile {
             };
             notes.push(format!("No column has a title, so {effect}."));
         }
-        let date_role = if layout.columns.has_role(PublishedAt) { PublishedAt } else { ExpiresAt };
-        let times = dates.decide_rules(
-            layout.columns.name_of(&layout.table, date_role),
-            options,
-            &mut notes,
-        )?;
-        Ok(Self { layout, groups, unread_ids: ids, times, row_count, notes })
+        Ok(Self { layout, groups, unread_ids: ids, row_count, notes })
     }
 
     /// Returns the way in which the file is read.
     #[must_use]
     pub fn interpretation(&self) -> Interpretation {
         let ItemLayout { table, columns, options, .. } = &self.layout;
-        let options =
-            options.iter().flat_map(|option| option.name.into_iter().chain([option.value]));
+        let options = options.iter().flat_map(OptionColumns::list_columns);
         let options = Vec::from_iter(options.map(|column| table.column_name(column)));
         columns.to_interpretation(table, self.notes.clone(), |name| {
             name.starts_with(fields::ATTRIBUTE_PREFIX) || options.contains(&name)
@@ -343,14 +258,14 @@ impl ItemFile {
             self.groups.find_group(&facts.id).ok_or("the file changed while it was read")?;
         if group.main_row != facts.number {
             let is_variant =
-                !facts.skus.is_empty() || (!facts.has_title && self.layout.columns.has_role(Title));
+                facts.is_variant || (!facts.has_title && self.layout.columns.has_role(Title));
             return if is_variant {
                 Ok(None)
             } else {
                 Err("an earlier row has the same item id, and that one counts".to_owned())
             };
         }
-        let mut item = self.layout.read_item(line, (facts, group), cells, &self.times, remarks)?;
+        let mut item = self.layout.read_item(line, (facts, group), cells, remarks)?;
         self.layout.add_offers(&mut item, group, &self.groups, remarks);
         if !item.available {
             remarks.add_row(line, "a draft, hidden or sold out, so it is not recommended");

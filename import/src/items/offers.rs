@@ -4,113 +4,15 @@ use std::collections::BTreeMap;
 
 use csv::StringRecord;
 
+use super::prices::REGULAR_PRICE;
 use super::variants::{Offer, ProductGroup, ProductGroups};
 use super::{ItemLayout, ItemRow, ItemValue, SkuRow};
-use crate::ColumnRole::*;
 use crate::RowReport;
-use crate::columns::{COLORS, SIZES, fold_name};
-use crate::formats::{LIST_SEPARATOR, Table};
-use crate::values::number::{is_positive_count, parse_price};
-use crate::values::text::{fold_text, has_word, present_value, to_plain_text};
-use crate::values::words::{parse_availability, parse_flag};
+use crate::formats::LIST_SEPARATOR;
+use crate::values::text::to_plain_text;
 
 /// Of a product with more SKUs, only the stock of each is kept. Their attributes would not fit into one item.
 const DESCRIBED_SKUS_MAX: usize = 250;
-
-/// The columns of one option. Without a column of its name, a cell has `Name=Size|Value=S`.
-pub(super) struct OptionColumns {
-    pub(super) name: Option<usize>,
-    pub(super) value: usize,
-}
-
-/// Finds pairs such as `Option1 Name` and `Option1 Value`.
-pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
-    let names = Vec::from_iter(table.names.iter().map(fold_name));
-    let find = |(value, own): (usize, &String)| {
-        if own == "options" {
-            return Some(OptionColumns { name: None, value });
-        }
-        let stem = own
-            .strip_suffix("value")
-            .filter(|stem| stem.starts_with("option") || stem.starts_with("attribute"))?;
-        let name = names.iter().position(|other| other.strip_suffix("name") == Some(stem))?;
-        Some(OptionColumns { name: Some(name), value })
-    };
-    names.iter().enumerate().filter_map(find).collect()
-}
-
-/// Returns whether a column of availability tells the stock, and not whether the product is published.
-pub(super) fn is_stock_verdict(column: &str) -> bool {
-    has_word("instock isinstock stockstatus availability", &fold_name(column))
-}
-
-fn name_option(written: &str) -> String {
-    match fold_text(written) {
-        name if has_word(SIZES, &name) => "size".to_owned(),
-        name if has_word(COLORS, &name) => "color".to_owned(),
-        _ => to_plain_text(written).to_lowercase(),
-    }
-}
-
-impl ItemLayout {
-    pub(super) fn read_offer(&self, cells: &StringRecord) -> Result<Offer, String> {
-        let has_backorders = self.read_values(cells, Backorder).any(|text| {
-            parse_flag(text) == Some(true) || has_word("continue notify", &fold_text(text))
-        });
-        let has_pieces = |text| is_positive_count(text).or_else(|| parse_availability(text));
-        let by_count = self
-            .read_values(cells, Stock)
-            .filter_map(has_pieces)
-            .max()
-            .map(|has_pieces| has_pieces || has_backorders);
-        let by_verdict = self.read_availability(cells, true)?;
-        Ok(Offer {
-            sku: None,
-            is_in_stock: by_count.into_iter().chain(by_verdict).min(),
-            price: self.read_values(cells, Price).find_map(parse_price).map(|price| price.amount),
-            options: self.read_options(cells),
-        })
-    }
-
-    fn read_options(&self, cells: &StringRecord) -> Vec<(String, String)> {
-        let cell = |column| cells.get(column).and_then(present_value);
-        let mut options = Vec::new();
-        for OptionColumns { name, value } in &self.options {
-            let Some(value) = cell(*value) else { continue };
-            if let Some(name) = name {
-                options.push((name_option(cell(*name).unwrap_or_default()), value.to_owned()));
-                continue;
-            }
-            for named in value.split("Name=").skip(1) {
-                let Some((name, value)) = named.split_once("|Value=") else { continue };
-                let value = value.split("Type=").next().unwrap_or_default().trim_end_matches('|');
-                options.push((name_option(name), value.to_owned()));
-            }
-        }
-        for role in [Size, Color] {
-            options.extend(
-                self.columns
-                    .read_value(cells, role)
-                    .map(|value| (role.as_str().to_owned(), value.to_owned())),
-            );
-        }
-        options
-    }
-
-    /// Remarks on a price that is left out, or may be misread.
-    pub(super) fn check_price(&self, line: u64, cells: &StringRecord, remarks: &mut RowReport) {
-        match self.read_values(cells, Price).next().map(parse_price) {
-            Some(None) => remarks.add_row(line, "the price is no number, and is left out"),
-            Some(Some(price)) if price.is_ambiguous => {
-                remarks.add_row(
-                    line,
-                    "a price like 1.299 or 1,299 is read as 1299; write two decimals to be sure",
-                );
-            }
-            _ => {}
-        }
-    }
-}
 
 /// Returns the values of the offers' options, each once. Shopify gives a product without any the option `Title`.
 fn collect_options<'a>(
@@ -135,6 +37,22 @@ fn collect_options<'a>(
 }
 
 impl ItemLayout {
+    pub(super) fn read_offer(
+        &self,
+        cells: &StringRecord,
+        sku: Option<&String>,
+    ) -> Result<Offer, String> {
+        let (price, regular_price) = self.read_prices(cells);
+        let offer = Offer {
+            sku: sku.cloned(),
+            is_in_stock: None,
+            price,
+            regular_price,
+            options: self.read_options(cells),
+        };
+        Ok(Offer { is_in_stock: self.read_stock(cells, offer != Offer::default())?, ..offer })
+    }
+
     /// Gives an item the stock, the lowest price, the options and the SKUs of its offers.
     pub(super) fn add_offers(
         &self,
@@ -150,7 +68,10 @@ impl ItemLayout {
                 .iter()
                 .filter(|offer| offer.is_in_stock != Some(false) || is_in_stock == Some(false))
         };
-        let price = on_sale().filter_map(|offer| offer.price).min_by(f64::total_cmp);
+        let cheapest = on_sale()
+            .filter_map(|offer| Some((offer.price?, offer.regular_price)))
+            .min_by(|one, other| one.0.total_cmp(&other.0));
+        let price = cheapest.map(|(price, _)| price);
         // A list of prices may name only some SKUs, so it says nothing of their product.
         let names_sku = |offer: &Offer| offer.sku.as_ref().is_some_and(|sku| *sku != item.item);
         let is_about_skus =
@@ -159,6 +80,9 @@ impl ItemLayout {
             item.attributes.extend(collect_options(on_sale()));
             item.attributes
                 .extend(price.map(|price| ("price".to_owned(), Some(ItemValue::Number(price)))));
+            if let Some((_, regular)) = cheapest.filter(|_| self.has_regular_prices()) {
+                item.attributes.insert(REGULAR_PRICE.to_owned(), regular.map(ItemValue::Number));
+            }
         }
         let has_prices = is_about_skus || offers.iter().any(|offer| offer.price != price);
         let mut has_all_skus = true;
@@ -194,21 +118,21 @@ impl ItemLayout {
                 *sku = SkuRow { available: is_in_stock, attributes: BTreeMap::new() }
             });
         }
-        if item.skus.keys().eq([&item.item]) {
-            item.skus.clear();
-        }
-        if let Some(sku) = group.parent_sku().filter(|sku| {
-            **sku != item.item && !item.skus.is_empty() && groups.is_sku_of(sku, &item.item)
-        }) {
-            item.skus
-                .entry(sku.clone())
-                .or_insert(SkuRow { available: Some(false), attributes: BTreeMap::new() });
-        }
-        item.available &= is_in_stock != Some(false);
-        if is_in_stock.is_some() && item.skus.is_empty() {
-            item.is_listed = Some(item.available);
-        } else if is_in_stock.is_some() && !self.is_partial {
-            item.is_listed.get_or_insert(true);
-        }
+        settle_own_sku(item, group, groups);
+        self.apply_stock(item, is_in_stock, remarks);
+    }
+}
+
+/// Drops a SKU that only repeats the item's id. Adds the SKU of a product of which only the variants can be bought.
+fn settle_own_sku(item: &mut ItemRow, group: &ProductGroup, groups: &ProductGroups) {
+    if item.skus.keys().eq([&item.item]) {
+        item.skus.clear();
+    }
+    if let Some(sku) = group.parent_sku().filter(|sku| {
+        **sku != item.item && !item.skus.is_empty() && groups.is_sku_of(sku, &item.item)
+    }) {
+        item.skus
+            .entry(sku.clone())
+            .or_insert(SkuRow { available: Some(false), attributes: BTreeMap::new() });
     }
 }

@@ -40,6 +40,8 @@ pub(super) struct RowFacts {
     /// The row's further ids. The catalog gets the first.
     pub(super) skus: Vec<String>,
     pub(super) has_title: bool,
+    /// Whether the row is a further offer, and no repetition, if an earlier row has its id.
+    pub(super) is_variant: bool,
     /// Whether the row is one size of a product that need not have a row of its own.
     pub(super) is_grouped: bool,
     /// Whose stock counts, if the row says so.
@@ -71,6 +73,8 @@ pub(super) struct Offer {
     /// `None` if the row does not say.
     pub(super) is_in_stock: Option<bool>,
     pub(super) price: Option<f64>,
+    /// The price before a discount, if it is higher.
+    pub(super) regular_price: Option<f64>,
     /// Pairs such as `size` and `M`. A name is empty where only the product's first row has it.
     pub(super) options: Vec<(String, String)>,
 }
@@ -93,16 +97,24 @@ pub(super) struct ProductGroup {
 impl ProductGroup {
     /// Returns the offers. A product with variants has no stock of its own, and passes its price on to those without one.
     pub(super) fn list_offers(&self) -> Vec<Offer> {
-        let mut offers = self.own_offers.clone();
+        let mut offers = merge_offers(&self.own_offers);
         let own = offers.first().cloned().unwrap_or_default();
+        let has_names =
+            |offer: &&Offer| offer.options.first().is_some_and(|(name, _)| !name.is_empty());
+        let named = self.own_offers.iter().find(has_names).map_or(&[][..], |offer| &offer.options);
         if !self.variant_offers.is_empty() {
             let has_stock = self.variant_offers.iter().any(|offer| offer.is_in_stock.is_some());
             let inherit = |offer: &Offer| Offer {
                 price: offer.price.or(own.price),
+                regular_price: if offer.price.is_some() {
+                    offer.regular_price
+                } else {
+                    own.regular_price
+                },
                 is_in_stock: if has_stock { offer.is_in_stock } else { own.is_in_stock },
                 ..offer.clone()
             };
-            offers = self.variant_offers.iter().map(inherit).collect();
+            offers = merge_offers(&self.variant_offers).iter().map(inherit).collect();
         }
         for offer in &mut offers {
             match self.tracking {
@@ -111,7 +123,7 @@ impl ProductGroup {
                 None => {}
             }
             for ((name, _), (first, _)) in
-                offer.options.iter_mut().zip(&own.options).filter(|(own, _)| own.0.is_empty())
+                offer.options.iter_mut().zip(named).filter(|(own, _)| own.0.is_empty())
             {
                 name.clone_from(first);
             }
@@ -123,6 +135,24 @@ impl ProductGroup {
     pub(super) fn parent_sku(&self) -> Option<&String> {
         self.own_offers.first().filter(|_| !self.variant_offers.is_empty())?.sku.as_ref()
     }
+}
+
+/// Joins the offers of one SKU, such as its rows for several warehouses. It is in stock if any of them has it.
+fn merge_offers(offers: &[Offer]) -> Vec<Offer> {
+    let (mut merged, mut places) = (Vec::<Offer>::new(), BTreeMap::new());
+    for offer in offers {
+        let place = offer.sku.as_ref().map(|sku| *places.entry(sku).or_insert(merged.len()));
+        let Some(first) = place.and_then(|place| merged.get_mut(place)) else {
+            merged.push(offer.clone());
+            continue;
+        };
+        first.is_in_stock = first.is_in_stock.max(offer.is_in_stock);
+        if offer.price.is_some_and(|price| first.price.is_none_or(|known| price < known)) {
+            (first.price, first.regular_price) = (offer.price, offer.regular_price);
+        }
+        first.options.extend_from_slice(&offer.options);
+    }
+    merged
 }
 
 /// All products of a file. A variant can stand anywhere, so their ids are held in memory.
@@ -142,9 +172,10 @@ impl ProductGroups {
             .products
             .entry(row.id.clone())
             .or_insert(ProductGroup { main_row: row.number, ..Default::default() });
-        let is_repeated = row.has_title && group.has_title && row.skus.is_empty();
+        let is_repeated = row.has_title && group.has_title && !row.is_variant;
         if row.has_title && !group.has_title {
             (group.main_row, group.has_title) = (row.number, true);
+            group.image = row.image.clone().or(group.image.take());
         }
         group.tracking = group.tracking.or(row.tracking);
         group.image = group.image.take().or(row.image);
@@ -165,9 +196,24 @@ impl ProductGroups {
         }
     }
 
-    /// Gives each variant to its parent, once all rows are known.
-    pub(super) fn join_variants(&mut self) {
-        for row in std::mem::take(&mut self.variants) {
+    /// Gives each variant to its parent, once all rows are known. `listed` has the variants that products name.
+    pub(super) fn join_variants<'a>(&mut self, listed: impl Iterator<Item = (&'a str, Offer)>) {
+        let mut rows = std::mem::take(&mut self.variants);
+        let first_skus: BTreeMap<String, Option<String>> = rows
+            .iter()
+            .flat_map(|row| row.skus.iter().map(|sku| (sku.clone(), row.offer.sku.clone())))
+            .collect();
+        for (parent, mut offer) in listed {
+            match offer.sku.as_ref().and_then(|name| first_skus.get(name)) {
+                Some(sku) => offer.sku.clone_from(sku),
+                // A bare id without a row is no SKU, and tells nothing of the product.
+                None if offer.options.is_empty() => continue,
+                None => {}
+            }
+            let (parent, skus) = (Some(parent.to_owned()), Vec::from_iter(offer.sku.clone()));
+            rows.push(RowFacts { parent, skus, offer, ..RowFacts::default() });
+        }
+        for row in rows {
             if let Some(id) =
                 row.parent.as_deref().and_then(|parent| self.find_parent(parent)).map(str::to_owned)
             {

@@ -1,10 +1,13 @@
 //! Tests of whole files.
 
+mod feeds;
 mod formats;
 mod limits;
 mod meanings;
 #[cfg(feature = "parquet")]
 mod parquet_times;
+mod platforms;
+mod purchases;
 mod samples;
 mod workbook_files;
 mod workbooks;
@@ -40,6 +43,7 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
             "kind" => options.kinds.push(value.parse().unwrap()),
             "scale" => options.scale = value.parse().ok(),
             "person" => options.person = Some(value.to_owned()),
+            "currency" => options.currency = parse_currency(value),
             "items" => {
                 ItemFile::open(&sample_path(value), &read)?.update_variants(&mut options.variants)
             }
@@ -55,8 +59,15 @@ fn read_events(path: &Path, flags: &str) -> Result<(Vec<EventRow>, ReadSummary),
 }
 
 fn read_items(path: &Path) -> Result<(Vec<ItemRow>, ReadSummary), ReadError> {
+    read_items_with(path, &ReadOptions::default())
+}
+
+fn read_items_with(
+    path: &Path,
+    options: &ReadOptions,
+) -> Result<(Vec<ItemRow>, ReadSummary), ReadError> {
     let mut rows = Vec::new();
-    let summary = ItemFile::open(path, &ReadOptions::default())?.read_items(|row| {
+    let summary = ItemFile::open(path, options)?.read_items(|row| {
         rows.push(row);
         ControlFlow::Continue(())
     })?;

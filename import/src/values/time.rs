@@ -83,6 +83,20 @@ impl WrittenTime {
         Some(Self::Civil { day_first, month_first, clock, offset })
     }
 
+    /// Returns whether the two readings differ in being valid, or in having passed at `now`. A day's end counts too.
+    pub(crate) fn depends_on_order(self, now: Timestamp) -> bool {
+        let [one, other] = [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| {
+            let time = self.to_timestamp(Some(order), &TimeZone::UTC)?;
+            Some((time <= now, now.duration_since(time).as_hours() >= 24))
+        });
+        one != other
+    }
+
+    /// Returns whether only a day is named.
+    pub(crate) fn is_whole_day(self) -> bool {
+        matches!(self, Self::Civil { clock, offset: None, .. } if clock == Time::midnight())
+    }
+
     /// Returns `None` if the date does not exist in `order`. Without an order, any reading counts.
     pub(crate) fn to_timestamp(
         self,

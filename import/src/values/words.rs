@@ -13,7 +13,7 @@ const ON_OFFER: &str = "instock available availablefororder limitedavailability 
 const OFF_OFFER: &str = "outofstock soldout unavailable notavailable discontinued draft archived unlisted inactive \
     disabled unpublished private pending trash deleted offline hidden none notvisibleindividually inaktiv entwurf \
     ausverkauft vergriffen nichtauflager nichtlieferbar nichtverfugbar nichtvorratig versteckt epuise rupturedestock \
-    indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
+    notstocked future scheduled indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
 /// The stems of states in which an order is no purchase, each with the word for the report.
 const UNDONE_ORDERS: [(&str, &str); 3] = [
     (

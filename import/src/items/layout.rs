@@ -1,0 +1,159 @@
+//! The decisions about a file of items that must stand before its rows are joined.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use jiff::Timestamp;
+
+use super::children::ChildIndex;
+use super::options::{OptionColumns, find_option_columns};
+use super::prices::list_sale_times;
+use super::stock::StockLayout;
+use crate::ColumnRole::{self, *};
+use crate::columns::{ColumnMap, FileContent, fold_name};
+use crate::formats::{ColumnNaming, Table};
+use crate::values::date_survey::{DateSurvey, TimeRules};
+use crate::values::id::IdParser;
+use crate::values::text::{fold_text, has_word};
+use crate::values::time::parse_time;
+use crate::{ReadError, ReadOptions};
+
+/// The columns that make a file without titles a list of changes.
+const CHANGING_ROLES: [ColumnRole; 9] =
+    [Stock, Available, Hidden, Price, MinAge, BarredIn, ExpiresAt, Image, Tags];
+const DATE_ROLES: [ColumnRole; 5] = [PublishedAt, ExpiresAt, SaleStart, SaleEnd, SalePeriod];
+/// The types by which shop programs tell how a product is stored or shipped.
+const PROGRAM_TYPES: &str = "simple variable variation grouped external configurable bundle virtual downloadable physical digital";
+
+/// A table of items with the meanings of its columns.
+pub(super) struct ItemLayout {
+    pub(super) table: Table,
+    pub(super) columns: ColumnMap,
+    pub(super) ids: IdParser,
+    pub(super) options: Vec<OptionColumns>,
+    pub(super) stock: StockLayout,
+    pub(super) children: ChildIndex,
+    /// Magento's column that is blank in a product's own row, and names a store in its translations.
+    pub(super) store_view: Option<usize>,
+    pub(super) times: TimeRules,
+    /// The time at which a sale must hold.
+    pub(super) now: Timestamp,
+    /// Whether the file has no titles, and only changes items, as a list of prices does.
+    pub(super) is_partial: bool,
+}
+
+impl ItemLayout {
+    pub(super) fn open(
+        path: &Path,
+        options: &ReadOptions,
+        notes: &mut Vec<String>,
+    ) -> Result<Self, ReadError> {
+        let table = Table::open(path, FileContent::Items, options)?;
+        let mut columns = ColumnMap::recognize(&table, FileContent::Items, &options.columns)?;
+        columns.require_role(&table, Item, "name it with --column item=NAME")?;
+        // The wrong file would overwrite titles and prices.
+        let is_chosen = |role| options.is_chosen(role);
+        let as_events = ColumnMap::recognize(&table, FileContent::Events, &[])?;
+        if table.naming != ColumnNaming::Numbers
+            && as_events.has_role(Person)
+            && as_events.has_role(Item)
+            && !is_chosen(Item)
+        {
+            return Err(ReadError::EventsAsItems {
+                column: as_events.name_of(&table, Person).to_owned(),
+            });
+        }
+        let is_partial = !(is_chosen(Title)
+            || [Title, Category, Vector].iter().any(|role| columns.has_role(*role)));
+        if is_partial && !CHANGING_ROLES.iter().any(|role| columns.has_role(*role)) {
+            columns.require_role(&table, Title, "name it with --column title=NAME, or store items without titles with --column title=")?;
+        }
+        settle_structure(&table, options, &mut columns);
+        let stock = StockLayout::new(&table, options, &mut columns);
+        let ids = IdParser::new(&table, &columns, Item, false);
+        notes.extend(ids.to_note());
+        let now = options.now.unwrap_or_else(Timestamp::now);
+        let (children, dates) = survey_rows(&table, &columns, ids, now)?;
+        let dated = DATE_ROLES.into_iter().find(|role| columns.has_role(*role));
+        let times = dates.decide_rules(
+            dated.map_or("", |role| columns.name_of(&table, role)),
+            options,
+            notes,
+        )?;
+        let store_view = table.names.iter().position(|name| fold_name(name) == "storeviewcode");
+        let store_view =
+            store_view.filter(|column| table.sample_values(*column).count() < table.sample.len());
+        let options = find_option_columns(&table);
+        Ok(Self {
+            table,
+            columns,
+            ids,
+            options,
+            stock,
+            children,
+            store_view,
+            times,
+            now,
+            is_partial,
+        })
+    }
+}
+
+/// Lets the values decide about the columns that describe a product's structure.
+fn settle_structure(table: &Table, options: &ReadOptions, columns: &mut ColumnMap) {
+    let has_only = |column, words| {
+        let mut values = table.sample_values(column).peekable();
+        values.peek().is_some()
+            && values.all(|value| {
+                has_word(words, &fold_text(value.split(',').next().unwrap_or_default()))
+            })
+    };
+    if !options.is_chosen(ProductType)
+        && columns.columns_of(ProductType).iter().all(|column| has_only(*column, PROGRAM_TYPES))
+    {
+        columns.remove_role(ProductType);
+    }
+    // In a table, `Children` or `Variations` can be a count. Its numbers would name other products.
+    let has_counts =
+        |column: &usize| table.sample_values(*column).all(|value| value.parse::<u8>().is_ok());
+    if table.naming == ColumnNaming::Header
+        && !options.is_chosen(Children)
+        && columns.columns_of(Children).iter().all(has_counts)
+    {
+        columns.remove_role(Children);
+    }
+    for (column, name) in table.names.iter().enumerate() {
+        if has_word("item itemtype", &fold_name(name))
+            && has_only(column, "product variant sku image video rule")
+        {
+            columns.assign_if_free(RowType, column);
+        }
+    }
+}
+
+/// Collects the lists of variants and the dates. Any row can depend on those of a later one.
+fn survey_rows(
+    table: &Table,
+    columns: &ColumnMap,
+    ids: IdParser,
+    now: Timestamp,
+) -> Result<(ChildIndex, DateSurvey), ReadError> {
+    let (mut children, mut dates) = (ChildIndex::default(), DateSurvey::default());
+    if !DATE_ROLES.iter().chain(&[Children]).any(|role| columns.has_role(*role)) {
+        return Ok((children, dates));
+    }
+    table.scan_rows(&mut |line, cells| {
+        if let Ok(cells) = cells
+            && let Ok(id) = ids.parse_id(columns.read_value(cells, Item))
+        {
+            columns.read_cells(cells, Children).for_each(|list| children.add_list(id, list));
+            let texts = [PublishedAt, ExpiresAt].map(|role| columns.read_value(cells, role));
+            let times = texts.into_iter().flatten().filter_map(parse_time);
+            // The order of day and month matters to a sale only if it decides whether the sale holds.
+            let sale = list_sale_times(columns, cells).filter(|time| time.depends_on_order(now));
+            times.chain(sale).for_each(|time| dates.add_time(line, time));
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok((children, dates))
+}

@@ -1,0 +1,106 @@
+//! Reads the options of a variant, such as its size, in the forms of several shop programs.
+
+use csv::StringRecord;
+
+use super::ItemLayout;
+use crate::ColumnRole::*;
+use crate::columns::{COLORS, SIZES, fold_name};
+use crate::formats::{LIST_SEPARATOR, Table};
+use crate::values::text::{fold_text, has_word, present_value, to_plain_text};
+
+/// The columns of one or more options.
+#[derive(Clone, Copy)]
+pub(super) enum OptionColumns {
+    /// `Option1 Name` and `Option1 Value`. In Shopify's JSON, the name has a `place` in a list.
+    Pair { name: usize, place: usize, value: usize },
+    /// BigCommerce: `Type=Rectangle|Name=Size|Value=S`.
+    Labeled(usize),
+    /// Magento: `size=S,color=Red`, among other settings.
+    Settings(usize),
+    /// PrestaShop: `Size:select:0, Color:color:1` and `S:0, Red:1`.
+    Lists { names: usize, values: usize },
+}
+
+pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
+    let names = Vec::from_iter(table.names.iter().map(fold_name));
+    let locate = |wanted: &str| names.iter().position(|name| name == wanted);
+    let find = |(value, own): (usize, &String)| match own.as_str() {
+        "options" => Some(OptionColumns::Labeled(value)),
+        "additionalattributes" => Some(OptionColumns::Settings(value)),
+        "value" => Some(OptionColumns::Lists { names: locate("attribute")?, values: value }),
+        _ => {
+            if let Some(number) = own.strip_prefix("variantsoption") {
+                let place = number.parse::<usize>().ok()?.checked_sub(1)?;
+                return Some(OptionColumns::Pair { name: locate("optionsname")?, place, value });
+            }
+            let stem = own
+                .strip_suffix("value")
+                .filter(|stem| stem.starts_with("option") || stem.starts_with("attribute"))?;
+            Some(OptionColumns::Pair { name: locate(&format!("{stem}name"))?, place: 0, value })
+        }
+    };
+    names.iter().enumerate().filter_map(find).collect()
+}
+
+pub(super) fn name_option(written: &str) -> String {
+    match fold_text(written) {
+        name if has_word(SIZES, &name) => "size".to_owned(),
+        name if has_word(COLORS, &name) => "color".to_owned(),
+        _ => to_plain_text(written).to_lowercase(),
+    }
+}
+
+/// Splits `size=S,color="Red"` into names and values.
+pub(super) fn split_settings(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let settings = text.split(',').filter_map(|setting| setting.split_once('='));
+    settings.map(|(name, value)| (name.trim(), value.trim().trim_matches('"')))
+}
+
+/// Splits `S:0, Red:1` into `S` and `Red`.
+fn split_positioned(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').filter_map(|entry| Some(entry.split_once(':')?.0.trim()))
+}
+
+impl OptionColumns {
+    pub(super) fn list_columns(&self) -> [usize; 2] {
+        match *self {
+            Self::Pair { name, value, .. } => [name, value],
+            Self::Lists { names, values } => [names, values],
+            Self::Labeled(column) | Self::Settings(column) => [column; 2],
+        }
+    }
+
+    /// Returns the names and values as they are written.
+    fn read_pairs(self, cells: &StringRecord) -> Vec<(&str, &str)> {
+        let cell = |column| cells.get(column).and_then(present_value).unwrap_or_default();
+        match self {
+            Self::Pair { name, place, value } => {
+                vec![(cell(name).split(LIST_SEPARATOR).nth(place).unwrap_or_default(), cell(value))]
+            }
+            Self::Labeled(column) => {
+                let pairs = cell(column).split("Name=").skip(1).filter_map(|named| {
+                    let (name, value) = named.split_once("|Value=")?;
+                    Some((name, value.split("Type=").next()?.trim_end_matches('|')))
+                });
+                pairs.collect()
+            }
+            Self::Settings(column) => split_settings(cell(column))
+                .filter(|(name, _)| has_word("size color", &name_option(name)))
+                .collect(),
+            Self::Lists { names, values } => {
+                split_positioned(cell(names)).zip(split_positioned(cell(values))).collect()
+            }
+        }
+    }
+}
+
+impl ItemLayout {
+    pub(super) fn read_options(&self, cells: &StringRecord) -> Vec<(String, String)> {
+        let by_role = [Size, Color]
+            .into_iter()
+            .filter_map(|role| Some((role.as_str(), self.columns.read_value(cells, role)?)));
+        let pairs = self.options.iter().flat_map(|option| option.read_pairs(cells)).chain(by_role);
+        let pairs = pairs.filter(|(_, value)| !value.is_empty());
+        pairs.map(|(name, value)| (name_option(name), value.to_owned())).collect()
+    }
+}
