@@ -16,6 +16,12 @@ pub const ISSUER_BYTES_MAX: usize = 256;
 pub const EVENT_ID_BYTES_MAX: usize = 128;
 /// Bytes of the answer's id in an event.
 pub const LOG_ID_BYTES_MAX: usize = 256;
+/// The most items of an order that make pairs. Their number grows with its square.
+pub const ORDER_LINES_MAX: usize = 20;
+/// The highest price of one piece.
+pub const PRICE_MAX: f64 = 1e9;
+/// The most pieces of one purchase.
+pub const QUANTITY_MAX: u32 = 100_000;
 /// Hash buckets over which a domain's users are spread.
 pub const USER_SLOTS: u16 = 4096;
 /// Items of a slate.

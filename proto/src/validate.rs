@@ -31,8 +31,8 @@ mod time;
 
 pub use backend::{check_batch_size, count_asked_items, defer_batch_entry, validate_token_request};
 pub use event::{
-    CheckedEvent, EventBatch, ImportRow, RATING_MAX, RATING_MIN, UndoTarget, check_guest_events,
-    validate_events, validate_import_row,
+    CheckedEvent, EventBatch, ImportRow, OrderCurrencies, RATING_MAX, RATING_MIN, UndoTarget,
+    check_guest_events, validate_events, validate_import_row,
 };
 pub use event_json::JsonEvents;
 pub use event_kind::{EventKind, EventKindSet};
@@ -82,6 +82,8 @@ pub struct RecommendQuery {
     pub candidates: Option<Vec<ItemId>>,
     /// The kinds of the user's events that keep an item out. Without it, the row decides.
     pub hide: Option<EventKindSet>,
+    /// Whether items that no data speak for may fill the slate. Without it, the row decides.
+    pub fill: Option<bool>,
     /// The attributes that the answer brings along.
     pub include: BTreeSet<String>,
     /// The token of the page.
@@ -143,6 +145,7 @@ pub fn validate_recommend_request(
             request.limit.or(candidates.as_ref().map(|ids| ids.len().max(1) as u32)),
         )?,
         candidates,
+        fill: request.fill,
         hide: row::parse_hidden_kinds(request.hide)?,
         include: validate_labels("include", &request.include, limits::ATTRIBUTES_MAX)?,
         page: validate_optional(request.page, |text| {

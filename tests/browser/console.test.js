@@ -199,9 +199,15 @@ test("the cluster's page shows where the groups are, and follows a drain without
   await audit(ada, "cluster");
 });
 
-test("the report opens before anything was counted", async () => {
-  await follow(ada, "Report");
+test("the report has a month that is marked as made up", async () => {
+  await ada.goto(`${origin}/console/report?days=30`);
+  await audit(ada, "own-report");
+  await follow(ada, "See a made-up month");
+  await see(ada, "#report", "These figures are made up");
+  await see(ada, ".measures", "Revenue a list, EUR");
   await audit(ada, "report");
+  await follow(ada, "Show your own");
+  await see(ada, "#report", "See a made-up month");
 });
 
 /** Presses a button or a link that hands out a file, and returns the file's text. */

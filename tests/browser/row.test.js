@@ -285,11 +285,11 @@ async function setRows(page, html) {
   await page.locator("bailiwick-row[data-state]:not([data-state=loading])").first().waitFor({ state: "attached" });
 }
 
-/** Changes the cluster's lists. `change` gets the list and the request, which reaches the cluster without `fill`. */
+/** Changes the cluster's lists. `change` gets the list and the request. */
 function changeLists(page, change) {
   return page.route(/v1\/recommendations$/, async (route) => {
     const request = route.request().postDataJSON();
-    const response = await route.fetch({ postData: { ...request, fill: undefined } });
+    const response = await route.fetch();
     if (!response.ok()) return route.fulfill({ response });
     const list = await response.json();
     await route.fulfill({ response, json: { ...list, ...change(list, request) } });

@@ -68,12 +68,12 @@ async fn past_orders_are_stored_as_each_law_allows() {
     let yesterday = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() - 86_400;
     let orders = ORDERS.replace("YESTERDAY", &yesterday.to_string());
     let first = import(&cluster, &orders, &["events", "--age", "18+"]).unwrap();
-    assert_eq!(list_fates(&first), [3, 2, 0, 1], "{first}");
-    assert_eq!([&first["reported"][0]["line"], &first["reported"][1]["line"]], [7, 8]);
+    assert_eq!(list_fates(&first), [3, 3, 0, 0], "{first}");
+    assert_eq!(first["reported"][0]["line"], 8);
     assert!(first["notes"].to_string().contains("in no catalog"), "{first}");
 
     let second = import(&cluster, &orders, &["events", "--age", "18+", "--add-items"]).unwrap();
-    assert_eq!(list_fates(&second), [0, 0, 5, 1], "{second}");
+    assert_eq!(list_fates(&second), [0, 0, 6, 0], "{second}");
     assert_eq!(second["notes"][1], "Items added to the catalog: 1");
 
     let trip = "user,item,country\ngerda,oak-stool,Germany\ngerda,wool-throw,United States\nfred,oak-stool,US\n";

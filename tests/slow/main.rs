@@ -19,6 +19,7 @@ mod residency;
 mod restore;
 mod shipping;
 mod shop;
+mod small_shop;
 mod tls;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");

@@ -96,15 +96,16 @@ impl Shop {
         rows.extend((0..5).flat_map(|user| [line(user, 0, "gas"), line(user, 1, "map")]));
         rows.extend((2..11).flat_map(|order| [line(0, order, "tent"), line(0, order, "map")]));
         self.import(("eu", "EU-DE"), &rows).await;
-        let error = self.learn("eu").await.unwrap_err().to_string();
-        assert!(error.contains("consent"), "{error}");
+        let status = self.learn("eu").await.unwrap();
+        assert!(status.run.unwrap().why().contains("consent"));
+        assert_eq!(status.lists.map(|lists| (lists.popular_items, lists.item_pairs)), Some((3, 1)));
         let reasons = |answer: &v1::RecommendResponse, key: &str| {
             let items =
                 answer.items.iter().filter(|item| item.why.iter().any(|why| why.key == key));
             Vec::from_iter(items.map(|item| item.item.clone()))
         };
         assert_eq!(reasons(&self.ask("eu", &viewing("tent")).await, "bought_with"), ["gas"]);
-        assert_eq!(reasons(&self.ask("eu", &recommend_request(20)).await, "popular"), ["tent"]);
+        assert_eq!(reasons(&self.ask("eu", &recommend_request(20)).await, "popular")[0], "tent");
     }
 
     /// Each planted user also watches a series, so that the model learns from them.

@@ -17,15 +17,21 @@ use crate::BINARY;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs an operator's command, and returns the last line that it prints.
-fn operate(cluster: &Cluster, words: &str) -> String {
+fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
     let output = Command::new(BINARY)
         .args(words.split(' '))
         .arg("--dir")
         .arg(cluster.state_dir())
         .output()
         .unwrap();
-    assert!(output.status.success(), "{words}: {output:?}");
-    String::from_utf8(output.stdout).unwrap().lines().last().unwrap_or_default().to_owned()
+    let last_line = String::from_utf8_lossy(&output.stdout).lines().last().map(str::to_owned);
+    output.status.success().then(|| last_line.unwrap_or_default()).ok_or(format!("{output:?}"))
+}
+
+/// The command fails while a group elects its leader.
+async fn back_up(cluster: &Cluster, domain: &str) {
+    let words = format!("backup now --domain {domain}");
+    eventually("the backup", PATIENCE, || async { operate(cluster, &words) }).await;
 }
 
 /// Copies a folder over another. A running node may rename its unfinished files meanwhile.
@@ -76,14 +82,16 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
         (count_events_in_eu(&joe).await == 1).then_some(()).ok_or("not yet".to_owned())
     };
     eventually("the slice has the like", PATIENCE, send_like).await;
-    let key = operate(&cluster, "key create shop --domain eu");
-    operate(&cluster, "backup now");
-    operate(&cluster, "key revoke shop");
+    let key = operate(&cluster, "key create shop --domain eu").unwrap();
+    for domain in ["eu", "us", "in"] {
+        back_up(&cluster, domain).await;
+    }
+    operate(&cluster, "key revoke shop").unwrap();
     copy_folder(&eu, early.path());
     let erased = joe.client_at("us").send(Method::DELETE, "/v1/me", Bytes::new()).await.unwrap();
     let receipt: v1::ErasureReceipt = serde_json::from_slice(&erased.body).unwrap();
     wait_for_slice(&joe, &receipt.id).await;
-    operate(&cluster, "backup now --domain us");
+    back_up(&cluster, "us").await;
     cluster.stop();
     copy_folder(early.path(), &eu);
     std::fs::write(eu.join("decisions/.DS_Store"), "").unwrap();

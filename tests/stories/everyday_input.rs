@@ -138,7 +138,7 @@ async fn an_import_overrides_no_refusal_no_erasure_and_no_border() {
     };
     assert_eq!(found["linked"], 1, "{found}");
     assert!(reason_of(3).contains("erased") && reason_of(5).contains("domain"), "{found}");
-    assert!(reason_of(6).contains("180 days"), "{found}");
+    assert_eq!(found["counted"], 3, "an old row is only counted: {found}");
     for (person, consent, events) in
         [("new", "granted", 1), ("rita", "refused", 0), ("erik", "none", 0)]
     {

@@ -84,7 +84,7 @@ async fn guests_and_users_who_refuse_count_once_and_stay_unlinked() {
     list["decision"]["log_id"] = "A".repeat(54).into();
     expect_refusal(&guest, EVENTS, react(&list, "fourth", &["view"]), 400, "events[0].log_id")
         .await;
-    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1});
+    let cell = json!({"row": "window", "variant": "contextual", "place": "EU-DE", "lists": 31, "impressions": 2, "clicks": 2, "purchases": 1, "revenue": {}});
     fetch_report(&backend, "window", "/cells", json!([cell])).await;
 }
 
@@ -134,9 +134,40 @@ async fn a_user_keeps_an_arm_guests_draw_anew_and_the_better_arm_is_found() {
         "one adult is no group"
     );
 
+    let first_row = row.clone();
+    expect(&backend, "PUT /v1/rows/trial", row.clone()).await;
     row["experiment"]["share"] = 0.into();
     let refusal = expect_refusal(&backend, "PUT /v1/rows/trial", row, 400, "above 0").await;
     assert_eq!(refusal["error"]["field"], "experiment.share");
     expect(&backend, "PUT /v1/rows/trial", json!({"kind": "new"})).await;
     fetch_report(&backend, "trial", "/experiments/0/is_running", false.into()).await;
+    expect(&backend, "PUT /v1/rows/trial", first_row).await;
+    let report = fetch_report(&backend, "trial", "/experiments/0/is_running", true.into()).await;
+    assert!(report["experiments"][0]["result"].is_null(), "the same row begins anew: {report}");
+    assert_eq!(report["experiments"].as_array().unwrap().len(), 2, "a repeated PUT began none");
+}
+
+#[tokio::test]
+async fn a_guest_keeps_its_arm_at_the_login_and_its_clicks_stay_with_the_key() {
+    let backend = open_shop("login", json!({"kind": "new", "experiment": {}})).await;
+    let ask_with_profile = async |user: &ApiClient| {
+        let consent = expect(user, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+        let request = json!({"row": "login", "limit": 1, "revision": consent["revision"]});
+        let look = || async {
+            let list = expect(user, "POST /v1/recommendations", request.clone()).await;
+            let variant = list["decision"]["variant"].to_string();
+            if variant.contains("profile") { Ok(list) } else { Err(variant) }
+        };
+        eventually("home is in reach", Duration::from_secs(60), look).await.0
+    };
+    for number in 0..10 {
+        let [guest, account] = ["guest", "account"]
+            .map(|role| name_adult(&backend, &format!("arm-{role}-{number}"), "DE"));
+        let before = ask_with_profile(&guest).await;
+        let token = expect(&guest, "POST /v1/tokens", json!({})).await["token"].take();
+        expect(&account, "POST /v1/me/merge", json!({"token": token})).await;
+        assert_eq!(ask_with_profile(&account).await["arm"], before["arm"]);
+    }
+    let abroad = backend.with_header("x-user-home".parse().unwrap(), "US-CA".parse().unwrap());
+    assert_eq!(ask(&abroad, "login").await["home_edge"], ask(&backend, "login").await["home_edge"]);
 }

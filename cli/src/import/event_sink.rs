@@ -1,12 +1,13 @@
 //! Splits events by home, and sends each to the router of its own domain.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bailiwick_core::policy::AgeBand;
 use bailiwick_import::{EventRow, RowReport};
 use bailiwick_proto::v1;
 use http::Method;
 use indicatif::ProgressBar;
+use sha2::{Digest as _, Sha256};
 
 use super::args::EventArgs;
 use super::batches::{BatchSink, find_file_line};
@@ -88,6 +89,7 @@ impl EventSink {
         events.sort_by(|(_, a), (_, b)| a.person.cmp(&b.person));
         self.keep_one_home(&mut events);
         events.chunk_by_mut(|(_, a), (_, b)| a.person == b.person).for_each(spread_strictest);
+        part_shared_orders(&mut events);
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -167,6 +169,24 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
     }
 }
 
+/// Makes the numbers unique that several people have, as in a file that counts each customer's orders from 1. The cluster
+/// would take them for one order.
+fn part_shared_orders(events: &mut [NumberedEvent]) {
+    let (mut first_people, mut shared) = (HashMap::new(), HashSet::new());
+    for (_, event) in events.iter() {
+        let Some(order) = &event.order else { continue };
+        if *first_people.entry(order).or_insert(&event.person) != &event.person {
+            shared.insert(order.clone());
+        }
+    }
+    for (_, event) in events {
+        if let Some(order) = event.order.as_mut().filter(|order| shared.contains(*order)) {
+            let hash = Sha256::digest(format!("{order}\0{}", event.person));
+            *order = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+        }
+    }
+}
+
 /// Returns the answer to each call, and its left-out rows by their lines in the file.
 async fn send_events(
     router: &RetryingClient,
@@ -190,7 +210,7 @@ async fn send_events(
 }
 
 fn row_to_message(row: EventRow) -> v1::ImportedEvent {
-    let EventRow { person, home, id, item, value, at, order, .. } = row;
+    let EventRow { person, home, id, item, value, at, order, price, quantity, .. } = row;
     let (age_band, consent) = (row.age_band.map(str::to_owned), row.consent.map(str::to_owned));
     let event = v1::ImportedEvent {
         of: None,
@@ -205,6 +225,9 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         value,
         at,
         order,
+        price,
+        quantity,
+        currency: row.currency.map(str::to_owned),
     };
     match row.undone_state {
         Some(_) => v1::ImportedEvent {

@@ -205,11 +205,11 @@ fn format_outcome(outcome: ImportOutcome) -> String {
                 ),
             };
             let why = if counted > 0 {
-                "\nA counted event adds to its item's popularity only: the person's law, age or consent allows no profile."
+                "\nA counted event teaches best sellers and what is bought together. It is too old for a profile, or its person's law, age or consent allows none.\nWithout an order's number, it counts again if it is imported on another day."
             } else {
                 ""
             };
-            let next = if linked > 0 {
+            let next = if linked + counted > 0 {
                 "\nNext, `bailiwick learn` finds the items that go together in these events."
             } else {
                 ""

@@ -127,6 +127,14 @@ pub(super) fn format_status(status: &v1::LearningStatus) -> String {
         text.push_str(&format_progress(run));
         text.push('\n');
     }
+    let lists = status.lists.filter(|lists| *lists != v1::LearnedLists::default());
+    if let Some(v1::LearnedLists { popular_items, item_pairs, kind_pairs }) = lists {
+        let _ = writeln!(
+            text,
+            "lists of {}: {popular_items} popular items, {item_pairs} pairs of items, {kind_pairs} pairs of kinds",
+            status.domain
+        );
+    }
     if let Some(active) = &status.active {
         text.push_str(&format_model("served", active));
         let serving = status.nodes.iter().filter(|n| n.sha256.as_ref() == Some(&active.sha256));

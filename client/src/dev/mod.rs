@@ -7,6 +7,6 @@ mod tokens;
 
 pub use layout::StateLayout;
 pub use router::DevRouter;
-pub(crate) use staff::STAFF_SCOPES;
+pub use staff::STAFF_SCOPES;
 pub use staff::StaffMember;
 pub use tokens::{AUDIENCE, CLIENTS, DevTokenMinter, ISSUER, TokenArgs};

@@ -8,8 +8,9 @@ use super::router::DevRouter;
 use super::tokens::DevTokenMinter;
 use crate::error::ClientError;
 
-pub(crate) const STAFF_SCOPES: &str =
-    "policy:read policy:write policy:approve cluster:admin privacy:requests audit:read";
+/// The scopes that open every page of the console.
+pub const STAFF_SCOPES: &str = "policy:read policy:write policy:approve cluster:admin privacy:requests audit:read \
+                                items:write recommend";
 
 /// One made-up person. Each has all roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

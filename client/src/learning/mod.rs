@@ -62,7 +62,7 @@ pub async fn release_model(
 /// lists that were built after the run. `say` receives progress messages.
 ///
 /// # Errors
-/// [`LearnError::RunFailed`] if the run fails, [`LearnError::NotStarted`] or [`LearnError::NotServed`] after a time
+/// [`LearnError::RunFailed`] if the run fails, or builds neither a model nor lists; [`LearnError::NotStarted`] or [`LearnError::NotServed`] after a time
 /// limit, or the cluster's error.
 pub async fn run(
     client: &ApiClient,
@@ -84,7 +84,11 @@ pub async fn run(
                 if !matches!(ended, Ok(false)) {
                     // A domain without a model still gets lists, such as those of its orders.
                     let served = wait_until_served(client, status, SERVING_TIMEOUT).await;
-                    return ended.and(served);
+                    return if served.as_ref().is_ok_and(has_only_lists) {
+                        served
+                    } else {
+                        ended.and(served)
+                    };
                 }
             }
             Err(error) if last_answer.elapsed() > SILENCE_MAX => return Err(error.into()),
@@ -121,6 +125,14 @@ async fn start_or_join(
 
 async fn fetch_latest_run(client: &ApiClient) -> Result<Option<v1::LearningRun>, ClientError> {
     Ok(client.get::<v1::LearningStatus>(LEARNING_PATH).await?.run)
+}
+
+/// Returns whether the runs lacked only people, and the router's domain has learned something by counting.
+fn has_only_lists(status: &v1::LearningStatus) -> bool {
+    let mut runs =
+        status.domains.iter().filter_map(|domain| domain.run.as_ref()).chain(&status.run);
+    runs.all(|run| run.phase != "failed" || run.lacks_people)
+        && status.lists.is_some_and(|lists| lists != v1::LearnedLists::default())
 }
 
 fn is_running(run: &v1::LearningRun) -> bool {

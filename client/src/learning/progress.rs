@@ -39,8 +39,10 @@ impl RunProgress {
             .iter()
             .chain(listed.filter(|(domain, run)| self.is_alive(domain, run)).map(|(_, run)| run))
             .collect();
+        // A circle without people has nothing to show, unless it is the one that was asked.
         for line in runs
             .iter()
+            .filter(|run| !run.lacks_people || run.circle.contains(&status.domain))
             .flat_map(|run| run.disclosure.clone().into_iter().chain([format_progress(run)]))
         {
             if self.shown_lines.insert(line.clone()) {
@@ -73,6 +75,9 @@ impl RunProgress {
 #[must_use]
 pub fn format_progress(run: &v1::LearningRun) -> String {
     let v1::LearningRun { phase, done, rounds, attempts, items, domains, why, .. } = run;
+    if let Some(why) = why.as_ref().filter(|_| run.lacks_people) {
+        return format!("no personal model: {why}");
+    }
     let mut line = format!("{phase}: round {done} of {rounds}, {items} items");
     let domains = if domains.is_empty() { &run.circle } else { domains };
     if !domains.is_empty() {

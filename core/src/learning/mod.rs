@@ -27,7 +27,9 @@ pub use lists::scores::NeighborScores;
 pub use lists::texts::{ItemKinds, TextIndex, TextScores};
 pub use lists::together::{NeighborOptions, build_neighbors};
 pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
-pub use lists::{DomainLists, OrderCounts, OrderPair};
+pub use lists::{
+    CountedItem, DomainLists, OrderCounts, OrderPair, RoughCounts, count_proven_users,
+};
 pub use math::fixed_point::FixedPointMatrix;
 pub use math::matrix::Matrix;
 pub use review::{

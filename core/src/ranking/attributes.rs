@@ -114,20 +114,31 @@ impl AttributeCondition {
         Self { name: name.to_owned(), any, ..Self::default() }
     }
 
-    fn accepts(&self, item: &ItemMetadata) -> bool {
-        let value = item.find_value(&self.name);
-        let has = |text: &String| value.is_some_and(|value| value.texts().any(|own| own == *text));
+    /// Returns whether one SKU must meet the condition. `all` and `not` are about the whole item.
+    #[must_use]
+    pub fn is_about_sku(&self) -> bool {
+        self.range.is_some() || !self.any.is_empty()
+    }
+
+    /// Returns whether an item passes as its SKU with this number.
+    fn accepts(&self, item: &ItemMetadata, sku: usize) -> bool {
+        let whole = item.find_value(&self.name);
+        let varying = item.sku_attributes.iter().find(|(name, _)| *name == self.name);
+        let own = varying.map_or(whole, |(_, values)| Some(values.get(sku)?.as_ref()?.borrowed()));
+        let has = |value: Option<AttributeRef<'_>>, text: &String| {
+            value.is_some_and(|value| value.texts().any(|own| own == *text))
+        };
         let is_within = |[min, max]: [f64; 2]| {
-            value.and_then(AttributeRef::to_number).is_some_and(|own| (min..=max).contains(&own))
+            own.and_then(AttributeRef::to_number).is_some_and(|own| (min..=max).contains(&own))
         };
         self.range.is_none_or(is_within)
-            && (self.any.is_empty() || self.any.iter().any(has))
-            && self.all.iter().all(has)
-            && !self.not.iter().any(has)
+            && (self.any.is_empty() || self.any.iter().any(|text| has(own, text)))
+            && self.all.iter().all(|text| has(whole, text))
+            && !self.not.iter().any(|text| has(whole, text))
     }
 }
 
-/// Keeps the items that meet all conditions.
+/// Keeps the items of which one SKU meets all conditions.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct AttributeFilter {
     /// The conditions.
@@ -140,6 +151,8 @@ impl CandidateFilter for AttributeFilter {
     }
 
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
-        self.conditions.iter().all(|condition| condition.accepts(item))
+        let sku_count = item.sku_attributes.first().map_or(1, |(_, values)| values.len());
+        (0..sku_count)
+            .any(|sku| self.conditions.iter().all(|condition| condition.accepts(item, sku)))
     }
 }

@@ -22,6 +22,8 @@ pub struct ItemMetadata {
     pub description: String,
     /// The attributes, sorted by name.
     pub attributes: Vec<(String, AttributeValue)>,
+    /// The attributes in which the item's SKUs in stock differ, each with the value of every such SKU.
+    pub sku_attributes: Vec<(String, Vec<Option<AttributeValue>>)>,
     /// The categories, as the catalog spells them.
     pub category: Vec<String>,
     /// The language, if known.
@@ -57,6 +59,7 @@ impl ItemMetadata {
             title: String::new(),
             description: String::new(),
             attributes: Vec::new(),
+            sku_attributes: Vec::new(),
             category: Vec::new(),
             language: None,
             creator: None,

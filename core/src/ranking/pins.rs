@@ -1,6 +1,6 @@
 //! Pins: items that the operator puts at fixed places of a slate. Filters and the packs' minimums beat them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ItemLookup, RankingRequest, RowId, SourceScore, UnmetConstraint};
 
@@ -21,6 +21,25 @@ impl PinnedRow {
     pub(super) fn source_score() -> SourceScore {
         SourceScore { source: Self::NAME, signal: None, score: 0.0, explanation_item: None }
     }
+}
+
+/// Returns the rows whose pins stand on a later page, in the order of their places. They must not come earlier.
+pub(super) fn list_later_pins(
+    request: &RankingRequest,
+    keep: &dyn Fn(RowId) -> bool,
+) -> Vec<RowId> {
+    let mut pins = request.pins.clone();
+    pins.sort_by_key(|pin| pin.place);
+    let mut seen = BTreeSet::new();
+    pins.retain(|pin| seen.insert(pin.row) && pin.place >= request.limit && keep(pin.row));
+    pins.into_iter().map(|pin| pin.row).collect()
+}
+
+/// Ends a list that is too short to reach its later pins with them. Returns those that found room.
+pub(super) fn append_later_pins(pins: &[RowId], limit: usize, rows: &mut Vec<RowId>) -> Vec<RowId> {
+    let appended = Vec::from_iter(pins.iter().copied().take(limit.saturating_sub(rows.len())));
+    rows.extend(&appended);
+    appended
 }
 
 /// Puts the pins that `keep` accepts into a slate, and returns their rows.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::pins::place_pins;
+use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::slate::compose_slate;
 use super::{
     Candidate, CandidateFilter, CandidateScorer, CandidateSource, ExplorationOptions, ExploredRow,
@@ -264,10 +264,13 @@ struct RankingContext<'a> {
 
 fn build_result(
     context: &RankingContext<'_>,
-    candidates: Vec<Candidate>,
+    mut candidates: Vec<Candidate>,
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
+    let later_pins = list_later_pins(request, context.keep);
+    candidates.retain(|candidate| !later_pins.contains(&candidate.row));
+    context.scorer.review_candidates(&mut candidates);
     let scored = candidates.iter().map(|c| (c.row, context.scorer.score(c))).collect();
     let scored = select_shortlist(request, *catalog, scored);
     let slate =
@@ -281,8 +284,10 @@ fn build_result(
         shown.map(|shown| (shown.row, shown.source_scores)).collect();
     result.has_more = candidate_count > rows.len();
     result.failures.extend(context.order_slate(&mut rows, &mut candidates));
-    let pinned = place_pins(request, *catalog, context.keep, &mut rows);
-    if pinned.is_empty() {
+    let mut pinned = place_pins(request, *catalog, context.keep, &mut rows);
+    pinned.extend(append_later_pins(&later_pins, request.limit, &mut rows));
+    result.has_more |= candidates.keys().chain(&later_pins).any(|row| !rows.contains(row));
+    if pinned.is_empty() && later_pins.is_empty() {
         result.explored_rows = request.exploration.explore_slate(
             *catalog,
             &request.constraints,

@@ -23,6 +23,9 @@ pub trait CandidateScorer {
         candidate.source_scores.iter().map(|score| self.contribution(candidate.row, score)).sum()
     }
 
+    /// Sees all candidates before any is scored, and drops those that the slate may not have.
+    fn review_candidates(&self, _candidates: &mut Vec<Candidate>) {}
+
     /// Returns whether a source weighs too little to lift many items into a slate. It then brings fewer candidates.
     fn is_minor(&self, _source: &str) -> bool {
         false

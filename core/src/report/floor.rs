@@ -2,25 +2,64 @@
 
 use std::collections::BTreeMap;
 
-use super::Tally;
+use super::{PeopleSketch, Tally};
 
 /// The name under which small cells are joined.
 pub const OTHER: &str = "(other)";
 
+/// The figures of a cell, with the people behind them.
+pub trait FlooredCell: Clone + Default {
+    /// Returns the people.
+    fn people(&self) -> &PeopleSketch;
+
+    /// Adds the figures and the people of another cell.
+    fn add_cell(&mut self, other: &Self);
+}
+
+impl FlooredCell for Tally {
+    fn people(&self) -> &PeopleSketch {
+        &self.people
+    }
+
+    fn add_cell(&mut self, other: &Self) {
+        self.add_tally(other);
+    }
+}
+
+/// Cells by their names, each with its arms.
+pub type NamedCells<C, const NAMES: usize, const ARMS: usize> =
+    BTreeMap<[String; NAMES], [C; ARMS]>;
+
+/// Adds arms to those of a cell.
+pub fn add_arms<C: FlooredCell, const NAMES: usize, const ARMS: usize>(
+    cells: &mut NamedCells<C, NAMES, ARMS>,
+    names: [String; NAMES],
+    arms: &[C; ARMS],
+) {
+    let sums = cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| C::default()));
+    sums.iter_mut().zip(arms).for_each(|(sum, arm)| sum.add_cell(arm));
+}
+
+/// Returns the names of the cell that a small one joins, if it keeps its first names.
+pub(super) fn keep_names<const NAMES: usize>(
+    mut names: [String; NAMES],
+    kept: usize,
+) -> [String; NAMES] {
+    names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
+    names
+}
+
 /// Joins the cells in which an arm has fewer than `k_min` people. First their last name becomes [`OTHER`], then the one
 /// before. Also returns whether cells were left out, since even all of them together are too small.
 #[must_use]
-pub fn fold_small_cells<const NAMES: usize, const ARMS: usize>(
-    mut cells: BTreeMap<[String; NAMES], [Tally; ARMS]>,
+pub fn fold_small_cells<C: FlooredCell, const NAMES: usize, const ARMS: usize>(
+    mut cells: NamedCells<C, NAMES, ARMS>,
     k_min: u32,
-) -> (BTreeMap<[String; NAMES], [Tally; ARMS]>, bool) {
-    let is_small = |arms: &[Tally; ARMS]| arms.iter().any(|arm| arm.people.count_people() < k_min);
+) -> (NamedCells<C, NAMES, ARMS>, bool) {
+    let is_small = |arms: &[C; ARMS]| arms.iter().any(|arm| arm.people().count_people() < k_min);
     for kept in (0..NAMES).rev() {
-        for (mut names, arms) in Vec::from_iter(cells.extract_if(.., |_, arms| is_small(arms))) {
-            names.iter_mut().skip(kept).for_each(|name| OTHER.clone_into(name));
-            let joined =
-                cells.entry(names).or_insert_with(|| [(); ARMS].map(|()| Tally::default()));
-            joined.iter_mut().zip(&arms).for_each(|(sum, arm)| sum.add_tally(arm));
+        for (names, arms) in Vec::from_iter(cells.extract_if(.., |_, arms| is_small(arms))) {
+            add_arms(&mut cells, keep_names(names, kept), &arms);
         }
     }
     let has_gaps = cells.extract_if(.., |_, arms| is_small(arms)).count() > 0;

@@ -4,7 +4,7 @@
 //! limit theory", 2024). It is about 1.6 times as wide as one for a single look. The variance comes from the buckets,
 //! so a user with a hundred clicks counts as one user, and not as a hundred observations.
 
-use super::{BUCKETS, Tally, TallyKind};
+use super::{BUCKETS, RevenueTally, Tally, TallyKind};
 
 /// The chance that an interval ever misses the true lift.
 const ERROR_RATE: f64 = 0.05;
@@ -24,28 +24,64 @@ pub struct LiftInterval {
     pub high: f64,
 }
 
-/// Returns the reactions a list, and the variance of their logarithm by the delta method.
-fn measure_rate(arm: &Tally, kind: TallyKind) -> Option<(f64, f64)> {
-    let (reactions, lists) = (arm.sum_kind(kind), arm.sum_kind(TallyKind::List));
-    let (rate, buckets) = (reactions as f64 / lists as f64, BUCKETS as f64);
-    let residuals = arm.buckets.iter().map(|counts| {
-        kind.pick_count(counts) as f64 - rate * TallyKind::List.pick_count(counts) as f64
-    });
-    let squares: f64 = residuals.map(|residual| residual * residual).sum();
-    let variance = buckets / (buckets - 1.0) * squares / (reactions as f64).powi(2);
-    (reactions >= REACTIONS_MIN && lists > 0).then_some((rate, variance))
+/// One arm by one measure.
+struct ArmMeasure<'a> {
+    lists: &'a Tally,
+    /// The measure's sum in each bucket.
+    values: Vec<u64>,
+    reactions: u64,
+}
+
+impl ArmMeasure<'_> {
+    /// Returns the value a list, and the variance of its logarithm by the delta method.
+    fn measure_rate(&self) -> Option<(f64, f64)> {
+        let total: f64 = self.values.iter().map(|value| *value as f64).sum();
+        let lists = self.lists.sum_kind(TallyKind::List);
+        let (rate, buckets) = (total / lists as f64, BUCKETS as f64);
+        let residuals = (0..BUCKETS).map(|bucket| {
+            let counts = self.lists.buckets.get(bucket).copied().unwrap_or_default();
+            let value = self.values.get(bucket).copied().unwrap_or_default();
+            value as f64 - rate * TallyKind::List.pick_count(&counts) as f64
+        });
+        let squares: f64 = residuals.map(|residual| residual * residual).sum();
+        let variance = buckets / (buckets - 1.0) * squares / total.powi(2);
+        (self.reactions >= REACTIONS_MIN && lists > 0 && total > 0.0).then_some((rate, variance))
+    }
 }
 
 /// Returns the lift of the first arm over the second. The intervals of `groups` such pairs hold together.
 #[must_use]
-pub fn estimate_lift(
-    [main, control]: &[Tally; 2],
-    kind: TallyKind,
+pub fn estimate_lift(arms: &[Tally; 2], kind: TallyKind, groups: usize) -> Option<LiftInterval> {
+    let [main, control] = arms.each_ref().map(|arm| ArmMeasure {
+        lists: arm,
+        values: arm.buckets.iter().map(|counts| kind.pick_count(counts)).collect(),
+        reactions: arm.sum_kind(kind),
+    });
+    compare_arms(&main, &control, groups)
+}
+
+/// Does the same for the revenue a list.
+#[must_use]
+pub fn estimate_revenue_lift(
+    [main_lists, control_lists]: &[Tally; 2],
+    [main, control]: &[RevenueTally; 2],
     groups: usize,
 ) -> Option<LiftInterval> {
-    let ((rate, variance), (base, base_variance)) =
-        (measure_rate(main, kind)?, measure_rate(control, kind)?);
-    let progress = (main.sum_kind(kind) + control.sum_kind(kind)) as f64 / MIXTURE_REACTIONS;
+    let measure = |lists, revenue: &RevenueTally| ArmMeasure {
+        lists,
+        values: revenue.amounts.clone(),
+        reactions: revenue.purchases,
+    };
+    compare_arms(&measure(main_lists, main), &measure(control_lists, control), groups)
+}
+
+fn compare_arms(
+    main: &ArmMeasure<'_>,
+    control: &ArmMeasure<'_>,
+    groups: usize,
+) -> Option<LiftInterval> {
+    let ((rate, variance), (base, base_variance)) = (main.measure_rate()?, control.measure_rate()?);
+    let progress = (main.reactions + control.reactions) as f64 / MIXTURE_REACTIONS;
     let error_rate = ERROR_RATE / groups as f64;
     let squared_errors = (1.0 + 1.0 / progress) * ((progress + 1.0) / error_rate.powi(2)).ln();
     let (ratio, factor) = (rate / base, (squared_errors * (variance + base_variance)).sqrt().exp());

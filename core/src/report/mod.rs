@@ -1,14 +1,16 @@
-//! The arithmetic of reports: counts of lists and reactions, the floor under each cell, the lift of an arm, and public
-//! value.
+//! The arithmetic of reports: counts of lists and reactions, the floor under each cell, the lift of an arm, revenue,
+//! and public value.
 
 mod census;
 mod floor;
 mod lift;
 mod public_value;
+mod revenue;
 mod tally;
 
 pub use census::{CensusCell, CensusPeriod, ItemSketch, day_to_month, release_cells};
-pub use floor::{OTHER, fold_small_cells};
-pub use lift::{LiftInterval, estimate_lift};
+pub use floor::{FlooredCell, NamedCells, OTHER, add_arms, fold_small_cells};
+pub use lift::{LiftInterval, estimate_lift, estimate_revenue_lift};
 pub use public_value::{ListMeasure, MeanEstimate, WidestGap, find_widest_gap, measure_list};
+pub use revenue::{RevenueCells, RevenueTally, release_revenue};
 pub use tally::{BUCKETS, PeopleSketch, Tally, TallyCounts, TallyKind};

@@ -46,6 +46,11 @@ impl PeopleSketch {
         }
     }
 
+    /// Adds the people of another sketch.
+    pub fn add_people(&mut self, other: &Self) {
+        self.0.iter_mut().zip(other.0).for_each(|(own, word)| *own |= word);
+    }
+
     /// Returns a number that is never above that of the people.
     #[must_use]
     pub fn count_people(&self) -> u32 {
@@ -77,7 +82,7 @@ impl Tally {
         for (bucket, counts) in other.buckets.iter().enumerate() {
             self.add_counts(bucket, counts);
         }
-        self.people.0.iter_mut().zip(other.people.0).for_each(|(own, word)| *own |= word);
+        self.people.add_people(&other.people);
     }
 
     /// Returns the number of one kind in all buckets.

@@ -13,7 +13,7 @@ use crate::{ReadError, ReadOptions};
 
 /// Parts of the names of ids that stand for a browser or a company as often as for a person.
 const WEAK_PEOPLE: &str = "visitor client profile contact account distinct token external";
-/// Parts of the names of ids that stand for whoever pays.
+/// Parts of the names of ids that stand for the buyer.
 const BUYERS: &str = "cust buyer shopper kunde klant";
 
 /// Returns the values of two columns in the first rows.

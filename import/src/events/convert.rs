@@ -108,7 +108,7 @@ impl<'a> EventConverter<'a> {
                 quantity: amount.quantity,
                 currency: amount.currency,
                 order: (kind == "purchase" && !self.order.id.is_empty())
-                    .then(|| shorten_id(Sha256::new_with_prefix(&self.order.id))),
+                    .then(|| name_order(&self.order.id)),
                 home: text(Home),
                 region: text(Region),
                 age_band,
@@ -317,6 +317,14 @@ impl<'a> EventConverter<'a> {
             hash.update([0]);
         }
         shorten_id(hash)
+    }
+}
+
+/// Returns an order's number as an app would send it, or its hash if it is no valid id.
+fn name_order(number: &str) -> String {
+    match bailiwick_core::ids::EventId::new(number) {
+        Ok(_) => number.to_owned(),
+        Err(_) => shorten_id(Sha256::new_with_prefix(number)),
     }
 }
 

@@ -78,7 +78,7 @@ pub struct EventRow {
     /// The price's currency, as a code of ISO 4217.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub currency: Option<&'static str>,
-    /// A hash of the order's id, for a purchase that names one.
+    /// The order's number, for a purchase that names one.
     #[serde(skip)]
     pub order: Option<String>,
     /// The state that takes a purchase back, such as `refunded`.

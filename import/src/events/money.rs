@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use bailiwick_core::limits::{self, PRICE_MAX};
 use csv::StringRecord;
 
 use super::EventFile;
@@ -13,8 +14,7 @@ use crate::values::currency::{MILLI_CURRENCIES, find_currency};
 use crate::values::number::{parse_number, parse_price};
 use crate::values::text::has_word;
 
-const PRICE_MAX: f64 = 1e9;
-const QUANTITY_MAX: f64 = 1e6;
+const QUANTITY_MAX: f64 = limits::QUANTITY_MAX as f64;
 /// The most orders whose currency is remembered. In later ones, it passes only from the first row to those below.
 const ORDERS_MAX: usize = 1_000_000;
 
@@ -25,7 +25,7 @@ const UNKNOWN_CURRENCY: &str =
 const TWO_CURRENCIES: &str =
     "the order has two currencies, so its prices are left out; write one for each order";
 const BAD_QUANTITY: &str =
-    "the quantity is no number up to 1,000,000, so it and the price are left out";
+    "the quantity is no number up to 100,000, so it and the price are left out";
 const NO_NUMBER: &str = "the price is no number, and is left out";
 const NEGATIVE_PRICE: &str =
     "the price is negative, and is left out; mark a refund in the order's status";

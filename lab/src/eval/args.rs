@@ -14,7 +14,7 @@ pub struct EvalArgs {
     #[arg(long, required_unless_present = "replay")]
     pub path: Option<PathBuf>,
     /// Replay this file of events in time, and ask for each next item beside three baselines. It may be any file that
-    /// `import events` reads. `fading` is a made-up news site.
+    /// `import events` reads. `fading` is a made-up news site, and `small` one with 250 views a day.
     #[arg(long, value_name = "FILE", conflicts_with_all = [
         "path", "in_process", "central", "domains", "circles", "cluster", "threads", "every", "held_out", "sweep",
         "epsilon", "balance", "against", "svg",

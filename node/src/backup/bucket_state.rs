@@ -1,4 +1,4 @@
-//! What a store has learned about its place: providers differ in conditions, versions and deletions.
+//! The habits of a backup's place, as a store has found them. Providers differ in conditions, versions and deletions.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

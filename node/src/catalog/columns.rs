@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemMetadata, RowId,
+    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemLookup, ItemMetadata,
+    RowId,
 };
 use parking_lot::Mutex;
 use roaring::{MultiOps as _, RoaringBitmap};
@@ -119,6 +120,8 @@ impl Column {
 pub(super) struct ItemColumns {
     columns: BTreeMap<String, Column>,
     available: RoaringBitmap,
+    /// The rows whose SKUs differ. Their columns have all values, or the lowest number.
+    varying: RoaringBitmap,
     kept_filters: Mutex<VecDeque<(AttributeFilter, PassingRows)>>,
 }
 
@@ -142,13 +145,22 @@ impl ItemColumns {
         }
         let available = new.filter(|item| item.available);
         set_row(&mut self.available, row, available.is_some());
+        set_row(
+            &mut self.varying,
+            row,
+            available.is_some_and(|item| !item.sku_attributes.is_empty()),
+        );
         for (filter, passing) in self.kept_filters.get_mut() {
             let passes = available.is_some_and(|item| filter.is_allowed(row, item));
             set_row(Arc::make_mut(&mut passing.0), row, passes);
         }
     }
 
-    pub(super) fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
+    pub(super) fn find_passing(
+        &self,
+        filter: AttributeFilter,
+        items: &dyn ItemLookup,
+    ) -> PassingRows {
         let take_kept = || {
             let mut kept = self.kept_filters.lock();
             let place = kept.iter().position(|(own, _)| *own == filter)?;
@@ -159,14 +171,40 @@ impl ItemColumns {
         if let Some(passing) = take_kept() {
             return passing;
         }
-        let (mut rows, none) = (self.available.clone(), Column::default());
-        for condition in &filter.conditions {
-            self.columns.get(&condition.name).unwrap_or(&none).retain_passing(condition, &mut rows);
+        let mut rows = self.narrow_rows(self.available.clone(), filter.conditions.iter().cloned());
+        let mut of_sku = filter.conditions.iter().filter(|condition| condition.is_about_sku());
+        let has_minimum = |it: &AttributeCondition| it.range.is_some_and(|[min, _]| min > f64::MIN);
+        if of_sku.clone().count() > 1 || of_sku.any(has_minimum) {
+            let widen = |condition: &AttributeCondition| AttributeCondition {
+                range: condition.range.map(|[_, max]| [f64::NEG_INFINITY, max]),
+                ..condition.clone()
+            };
+            let doubtful =
+                self.narrow_rows(self.varying.clone(), filter.conditions.iter().map(widen));
+            let passes =
+                |row: &RowId| items.metadata(*row).is_some_and(|it| filter.is_allowed(*row, it));
+            rows -= &self.varying;
+            rows.extend(doubtful.iter().filter(passes));
         }
         let (passing, mut kept) = (PassingRows(Arc::new(rows)), self.kept_filters.lock());
         kept.push_front((filter, passing.clone()));
         kept.truncate(KEPT_FILTERS_MAX);
         passing
+    }
+
+    fn narrow_rows(
+        &self,
+        mut rows: RoaringBitmap,
+        conditions: impl Iterator<Item = AttributeCondition>,
+    ) -> RoaringBitmap {
+        let none = Column::default();
+        for condition in conditions {
+            self.columns
+                .get(&condition.name)
+                .unwrap_or(&none)
+                .retain_passing(&condition, &mut rows);
+        }
+        rows
     }
 
     pub(super) fn count_values(&self, name: &str) -> AttributeCounts {

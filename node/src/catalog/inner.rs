@@ -97,9 +97,11 @@ impl CatalogState {
                 }
             }
             (Some(CatalogKey::NamedRow(name)), value) => {
-                let row =
-                    value.and_then(|value| NamedRowRow::decode(value.clone()).ok()?.definition);
-                match row.and_then(|row| validate_row(&row).ok()) {
+                let row = value.and_then(|value| NamedRowRow::decode(value.clone()).ok());
+                let check = |row: NamedRowRow| {
+                    Some(validate_row(&row.definition?).ok()?.with_change(row.changed_index))
+                };
+                match row.and_then(check) {
                     Some(row) => self.named_rows.insert(name.to_owned(), row),
                     None => self.named_rows.remove(name),
                 };

@@ -72,6 +72,20 @@ fn resize_vectors(dimensions: u32, view: &mut StateView<'_>) -> CatalogOutcome {
     }
 }
 
+/// Adds the log index of its change to a row. The same definition once more is no change.
+fn date_named_row(
+    name: &str,
+    row: &NamedRowRow,
+    at: CommandPosition,
+    view: &StateView<'_>,
+) -> NamedRowRow {
+    let stored = view.get(&CatalogKey::NamedRow(name).to_bytes());
+    let stored = stored.and_then(|stored| NamedRowRow::decode(stored).ok());
+    let changed_index = (at.log_version >= LogVersion::THIRTEENTH).then_some(at.index);
+    let same = stored.filter(|stored| stored.definition == row.definition);
+    same.unwrap_or_else(|| NamedRowRow { changed_index, ..row.clone() })
+}
+
 /// Defines a row, or deletes its definition.
 fn set_named_row(
     name: &str,
@@ -116,7 +130,10 @@ impl StateMachine for CatalogMachine {
             }
             Ok((Command::PatchItems(change), at_ms)) => patch_items(change.patches, at_ms, view),
             Ok((Command::PutNamedRow(row), _)) => match &row.definition {
-                Some(definition) => set_named_row(&definition.name, Some(&row), view),
+                Some(definition) => {
+                    let row = date_named_row(&definition.name, &row, at, view);
+                    set_named_row(&definition.name, Some(&row), view)
+                }
                 None => refused_outcome("the row has no definition"),
             },
             Ok((Command::DeleteNamedRow(name), _)) => set_named_row(&name, None, view),

@@ -7,7 +7,7 @@ use bailiwick_proto::store::{ItemPatch, ItemRow, SpaceRow, StoredSku};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{ItemRecord, PatchRecord, normalize_text};
 
-use super::skus::{combine_attributes, is_available, is_in_stock};
+use super::skus::{combine_attributes, is_available, is_in_stock, list_sku_attributes};
 
 /// The version of the catalog's commands and rows.
 pub const FORMAT: u32 = 1;
@@ -141,7 +141,7 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
     let barred: Result<Vec<_>, _> = row.barred_in.iter().map(read_place).collect();
     Some(ItemMetadata {
         id: ItemId::new(row.item.as_str()).ok()?,
-        title: row.title.clone(),
+        title: normalize_text(row.title.clone()),
         category: row.category.iter().cloned().map(normalize_text).collect(),
         language: non_empty(normalize_text(row.language.clone())),
         creator: non_empty(normalize_text(row.creator.clone())),
@@ -154,6 +154,7 @@ pub fn row_to_metadata(row: &ItemRow) -> Option<ItemMetadata> {
         available: is_available(row),
         description: normalize_text(row.description.clone()),
         attributes: combine_attributes(row),
+        sku_attributes: list_sku_attributes(row),
         is_sensitive: !row.sensitive.is_empty(),
         editorial_rank: (row.editorial_rank > 0).then_some(row.editorial_rank),
     })

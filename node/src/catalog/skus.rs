@@ -1,8 +1,8 @@
 //! The effect of an item's SKUs on the item: whether it is available, and the attributes that filters read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_core::ranking::{AttributeRef, AttributeValue};
+use bailiwick_core::ranking::{AttributeRef, AttributeValue, ItemMetadata};
 use bailiwick_proto::store::{ItemRow, StoredSku};
 use bailiwick_proto::validate::normalize_text;
 
@@ -18,10 +18,7 @@ pub(super) fn is_available(row: &ItemRow) -> bool {
 /// Returns the attributes that hold for an item, sorted by name. Where SKUs in stock have their own values, the item
 /// has all of these, or the lowest price. So a filter on sizes skips a size that is sold out.
 pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)> {
-    let texts = row.attributes.iter().map(|(name, text)| (name, AttributeRef::Text(text)));
-    let typed =
-        row.typed_attributes.iter().filter_map(|(name, value)| Some((name, value.borrowed()?)));
-    let own: BTreeMap<_, _> = texts.chain(typed).collect();
+    let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let mut names =
         Vec::from_iter(own.keys().copied().chain(in_stock().flat_map(|sku| sku.attributes.keys())));
@@ -43,6 +40,30 @@ pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)>
     names.into_iter().filter_map(combine).collect()
 }
 
+/// Returns the attributes in which the SKUs in stock differ, each with the value of every such SKU.
+pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<AttributeValue>>)> {
+    let (own, in_stock) = (list_own_values(row), || row.skus.iter().filter(|sku| is_in_stock(sku)));
+    let list_values = |name: &String| {
+        let fallback = own.get(name).copied();
+        let values =
+            in_stock().map(|sku| sku.attributes.get(name).map_or(fallback, |own| own.borrowed()));
+        let values = Vec::from_iter(values);
+        let varies = values.iter().any(|value| Some(value) != values.first())
+            && !ItemMetadata::FIELD_NAMES.contains(&name.as_str());
+        varies
+            .then(|| (name.clone(), values.into_iter().map(|it| it.map(normalize_value)).collect()))
+    };
+    let names = BTreeSet::from_iter(in_stock().flat_map(|sku| sku.attributes.keys()));
+    names.into_iter().filter_map(list_values).collect()
+}
+
+fn list_own_values(row: &ItemRow) -> BTreeMap<&String, AttributeRef<'_>> {
+    let texts = row.attributes.iter().map(|(name, text)| (name, AttributeRef::Text(text)));
+    let typed =
+        row.typed_attributes.iter().filter_map(|(name, value)| Some((name, value.borrowed()?)));
+    texts.chain(typed).collect()
+}
+
 fn normalize_value(value: AttributeRef<'_>) -> AttributeValue {
     match value {
         AttributeRef::Text(text) => AttributeValue::Text(normalize_text(text.clone())),
@@ -58,7 +79,7 @@ fn combine_values(name: &str, values: &[AttributeRef<'_>]) -> AttributeValue {
     if let Some(price) = lowest.filter(|_| name == "price") {
         return AttributeValue::Number(price);
     }
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let texts =
         values.iter().flat_map(|value| value.texts()).filter(|text| seen.insert(text.clone()));
     AttributeValue::Texts(texts.map(|text| normalize_text(text.into_owned())).collect())

@@ -206,7 +206,13 @@ impl CatalogView<'_> {
     /// Returns the available rows that pass a filter.
     #[must_use]
     pub fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
-        self.0.columns.find_passing(filter)
+        self.0.columns.find_passing(filter, self)
+    }
+
+    /// Returns the hash of the kind under which orders count an item. A sensitive item has none.
+    #[must_use]
+    pub fn name_kind(&self, row: RowId) -> Option<u64> {
+        self.texts().name_kind(row).filter(|_| !self.is_sensitive(row))
     }
 
     /// Returns how many items have an attribute.

@@ -85,6 +85,7 @@ pub struct DomainSecret {
     erasure_key: SecretKey,
     backup_key: DataKey,
     name_key: DataKey,
+    order_key: SecretKey,
 }
 
 impl DomainSecret {
@@ -98,6 +99,7 @@ impl DomainSecret {
             erasure_key: secret.derive_key("erasure receipts"),
             backup_key: DataKey::from_secret(secret.derive_key("backups")),
             name_key: DataKey::from_secret(secret.derive_key("names")),
+            order_key: secret.derive_key("orders"),
         }
     }
 
@@ -120,6 +122,17 @@ impl DomainSecret {
     pub fn erasure_receipt_id(&self, user_key: &UserKey, asked: UnixMillis) -> [u8; 16] {
         let mac = self.erasure_key.compute_mac(&[&user_key.0, &asked.0.to_be_bytes()]);
         mac.first_chunk().copied().unwrap_or_default()
+    }
+
+    /// Returns the mark of an order's line: the `repeat`th one with this item, from 0.
+    pub(crate) fn order_line(&self, order: &str, item: &str, repeat: u32) -> [u8; 16] {
+        self.order_key.compute_mac_128(&[
+            order.as_bytes(),
+            &[0],
+            item.as_bytes(),
+            &[0],
+            &repeat.to_be_bytes(),
+        ])
     }
 
     /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.

@@ -46,6 +46,10 @@ pub(super) fn encode_batch(
         facts: Some(batch.request_facts.to_proto()),
         asked_ms: batch.asked_at.0,
         issued_ms: batch.issued_by.map(|at| at.0),
+        orders: (0..)
+            .zip(&batch.events)
+            .filter_map(|(place, event)| Some((place, event.order.as_ref()?.as_str().to_owned())))
+            .collect(),
     };
     let context = cipher.buffer_context(&batch.user_key);
     let file = BufferedEvents {
@@ -90,6 +94,10 @@ pub(super) fn unseal_batch(
     let key = cipher.unwrap_data_key(&user_key, wrapped)?;
     let plain = key.open_body(&cipher.buffer_context(&user_key), sealed)?;
     let body = BufferedBody::decode(plain.as_slice()).map_err(|_| BufferError::Torn)?;
+    let read_event = |(place, row)| {
+        let order = body.orders.get(&place).and_then(|order| order.parse().ok());
+        UserEvent::from_row(row).map(|event| UserEvent { order, ..event })
+    };
     Ok(BufferedBatch {
         user_key,
         received_at: UnixMillis(file.received_ms),
@@ -98,6 +106,6 @@ pub(super) fn unseal_batch(
         request_facts: StoredRequestFacts::from_proto::<BufferError>(
             &body.facts.unwrap_or_default(),
         )?,
-        events: body.events.iter().map(UserEvent::from_row).collect::<Result<_, _>>()?,
+        events: (0..).zip(&body.events).map(read_event).collect::<Result<_, _>>()?,
     })
 }

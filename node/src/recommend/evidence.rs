@@ -1,6 +1,6 @@
 //! The catalog and all that the domain has learned, as far as one request's floors allow it.
 
-use bailiwick_core::learning::{ItemTrend, ItemTrends, ScoreWeights};
+use bailiwick_core::learning::{ItemTrend, ItemTrends, RoughCounts, ScoreWeights};
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::RowId;
 
@@ -29,6 +29,17 @@ impl<'a> Evidence<'a> {
     ) -> Self {
         let lists = catalog.served_lists();
         Self { catalog, lists, trends: lists.map(|lists| &lists.trends), floor, k_min }
+    }
+
+    /// Returns the counts below `k_min`, if this request may use them.
+    pub(super) fn rough_counts(&self) -> Option<&'a RoughCounts> {
+        self.lists?.lists.find_rough(self.floor, self.k_min)
+    }
+
+    /// Returns the number of the kind under which orders count an item.
+    pub(super) fn kind_of(&self, row: RowId) -> Option<u32> {
+        let lists = self.lists?;
+        lists.lists.rough.kind_of(lists.row_to_number(row)?)
     }
 
     pub(super) fn model_number(&self, row: RowId) -> Option<u32> {

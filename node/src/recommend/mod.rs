@@ -1,5 +1,6 @@
 //! The recommendation of items for one decided request: profile -> sources -> filters -> scorer -> slate.
 
+mod backing;
 mod blend_learning;
 mod evidence;
 mod explain;
@@ -156,7 +157,10 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
         plan.occasion(),
         evidence.lists.map(|lists| lists.blends).unwrap_or_default(),
     );
-    let (scorer, mut sources) = (plan.build_scorer(&blends), plan.build_sources(request, &blends));
+    let (scorer, mut sources) = (
+        plan.build_scorer(&blends).for_request(request, &row),
+        plan.build_sources(request, &blends),
+    );
     let filters = build_filters(request, &row, catalog, plan.passing.clone());
     let mut result = if row::is_led_by_follows(request, row.kind)
         && let follows = request.find_usable_rows(catalog, &request.history.follows)

@@ -8,16 +8,17 @@ use bailiwick_proto::v1;
 use bailiwick_proto::validate::{EventKindSet, RecommendQuery, RowKind};
 
 use super::RecommendationInput;
+use super::backing::is_evidence;
 use super::row::{
     RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
 };
 use super::sources::QuerySource;
 use crate::catalog::CatalogView;
 
-/// The most names of attributes that an error lists.
+/// The most names of attributes that a notice lists.
 const LISTED_NAMES_MAX: usize = 30;
 
-/// Checks that the row and the filtered attributes of a query exist.
+/// Checks that the row of a query exists, and has its item. No check depends on today's stock.
 ///
 /// # Errors
 /// A [`Failure`] that names the field.
@@ -36,15 +37,27 @@ pub fn check_against_catalog(
         let words = format!("the row `{}` needs context.item", query.row);
         return Err(Failure::invalid_field("context.item", words));
     }
-    let mut names = query.filter.attributes.iter().map(|condition| &condition.name);
-    let Some(name) = names.find(|name| is_unknown(name, catalog)) else { return Ok(()) };
-    let known = Vec::from_iter(catalog.attribute_names().take(LISTED_NAMES_MAX)).join(", ");
-    let words = format!("no item has the attribute `{name}`; the catalog has: {known}");
-    Err(Failure::invalid_field(format!("filter.attributes.{name}"), words))
+    Ok(())
 }
 
 fn is_unknown(name: &str, catalog: &CatalogView<'_>) -> bool {
     !ItemMetadata::FIELD_NAMES.contains(&name) && catalog.count_values(name).items == 0
+}
+
+/// Returns whether a row that rests on other people has no item from them. A filter may be the cause, so `for_you` says
+/// so only without one.
+fn lacks_users(request: &RecommendationInput<'_>, kind: RowKind, ranking: &RankingResult) -> bool {
+    let query = request.query;
+    let rests_on_users = match kind {
+        RowKind::Popular | RowKind::Trending | RowKind::Together | RowKind::Cart => true,
+        RowKind::ForYou => query.filter.conditions().next().is_none() && request.popular.is_empty(),
+        RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again => false,
+    };
+    let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
+    rests_on_users
+        && request.decision.variant.required_signals().contains(Signal::Aggregate)
+        && (query.candidates.is_none() && query.words.is_none() && query.page.is_none())
+        && !scores.any(|(score, _)| is_evidence(kind, score))
 }
 
 /// Returns the ways in which a slate is not what its request asked for.
@@ -99,12 +112,24 @@ pub fn list_notices(
     {
         add("no_match", "no item of this list has a word of context.query".into());
     }
+    if row.kind == row.definition.kind && lacks_users(request, row.kind, ranking) {
+        let floor = request.decision.support_floor();
+        let (items, pairs) = (floor.item_min, floor.pair_min);
+        add(
+            "too_few_users",
+            format!("this row has no data yet: an item needs {items} users, and a pair {pairs}"),
+        );
+    }
     let conditions = || query.filter.attributes.iter().chain(&row.definition.filter.conditions);
     let included = query.include.iter().filter(|name| *name != "description");
     for name in
         included.chain(conditions().map(|own| &own.name)).filter(|name| is_unknown(name, catalog))
     {
-        add("unknown_attribute", format!("no item has the attribute `{name}`"));
+        let known = Vec::from_iter(catalog.attribute_names().take(LISTED_NAMES_MAX)).join(", ");
+        add(
+            "unknown_attribute",
+            format!("no item has the attribute `{name}`; the catalog has: {known}"),
+        );
     }
     for name in conditions().filter(|own| own.range.is_some()).map(|own| &own.name) {
         let counts = catalog.count_values(name);

@@ -14,29 +14,32 @@ const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Items with their weight, most popular first.
 pub type PopularItems = Arc<Vec<(ItemId, f64)>>;
 
-/// A cache of the domain's popular items by `k_min`.
+/// A list with the time at which it was made, and that of the domain's lists then.
+type CachedList = (Instant, i64, PopularItems);
+
+/// A cache of the domain's popular items by `k_min`, with and without the rough counts.
 #[derive(Default)]
 pub struct PopularityCache {
-    lists: Mutex<BTreeMap<u32, (Instant, i64, PopularItems)>>,
+    lists: Mutex<BTreeMap<(u32, bool), CachedList>>,
 }
 
 impl PopularityCache {
-    /// Returns the list for `k_min`. It is computed once a second, and when the domain's lists have another time. So
+    /// Returns the list for a floor. It is computed once a second, and when the domain's lists have another time. So
     /// counts are never older than the lists.
     pub fn get_or_compute(
         &self,
-        k_min: u32,
+        floor: (u32, bool),
         lists_ms: i64,
         compute: impl FnOnce() -> Vec<(ItemId, f64)>,
     ) -> PopularItems {
         let mut lists = self.lists.lock();
-        match lists.get(&k_min) {
+        match lists.get(&floor) {
             Some((made, beside, list)) if made.elapsed() < CACHE_AGE_MAX && *beside == lists_ms => {
                 list.clone()
             }
             _ => {
                 let list = Arc::new(compute());
-                lists.insert(k_min, (Instant::now(), lists_ms, Arc::clone(&list)));
+                lists.insert(floor, (Instant::now(), lists_ms, Arc::clone(&list)));
                 list
             }
         }

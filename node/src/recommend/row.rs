@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Signal};
 use bailiwick_core::ranking::{Blend, Blends, Occasion, PinnedRow};
 use bailiwick_proto::validate::{
-    EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowSchedule,
+    EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };
 
-use super::{HistoryDisclosure, RecommendationInput};
+use super::{HistoryDisclosure, RecommendationInput, items_to_rows};
 use crate::catalog::CatalogView;
 
 /// The events that keep an item out of a slate.
@@ -118,6 +118,12 @@ impl<'a> RequestedRow<'a> {
         matches!(self.kind, RowKind::ForYou | RowKind::Related)
             && request.query.candidates.is_none()
             && request.query.words.is_none()
+            && self.can_fill(request)
+    }
+
+    /// Returns whether the slate may have items that no data speak for.
+    pub(super) fn can_fill(&self, request: &RecommendationInput<'_>) -> bool {
+        request.query.fill.or(self.definition.fill).unwrap_or(true)
     }
 
     /// Returns the pins that hold now. Their places count through all pages.
@@ -126,7 +132,18 @@ impl<'a> RequestedRow<'a> {
         request: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
     ) -> Vec<PinnedRow> {
-        let pins = self.definition.pins.iter().filter(|pin| holds(&pin.schedule, request));
+        let in_view = request.query.item.iter().chain(&request.query.items);
+        let in_view = items_to_rows(catalog, in_view.filter(|_| request.can_use_context()));
+        let is_on_page = |pin: &&RowPin| {
+            pin.with.is_empty()
+                || items_to_rows(catalog, &pin.with).iter().any(|row| in_view.contains(row))
+        };
+        let pins = self
+            .definition
+            .pins
+            .iter()
+            .filter(|pin| holds(&pin.schedule, request))
+            .filter(is_on_page);
         pins.filter_map(|pin| {
             Some(PinnedRow {
                 row: catalog.find_row(&pin.item)?,

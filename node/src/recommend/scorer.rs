@@ -1,11 +1,16 @@
 //! The weight of each source in one ranking.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
 use bailiwick_core::ranking::{
-    Blend, BlendPart, Blends, Candidate, CandidateScorer, LinearScorer, Occasion, RankingParameter,
-    RowId, SourceScore,
+    Blend, BlendPart, Blends, Candidate, CandidateScorer, ItemLookup as _, LinearScorer, Occasion,
+    RankingParameter, RowId, SourceScore,
 };
 use bailiwick_proto::validate::RowKind;
 
+use super::RecommendationInput;
+use super::backing::is_backing;
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
 use super::sources::{
@@ -17,6 +22,10 @@ use super::sources::{
 const GUEST_SHARE: f32 = 0.2;
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
+/// Among complements, the nth item of one kind keeps `n^-REPEAT_EXPONENT` of its fits. So kinds take turns.
+const REPEAT_EXPONENT: f32 = 1.5;
+/// The further factor of an item whose kind has half of the slate already.
+const CROWDED_FACTOR: f32 = 0.05;
 
 impl RankingPlan<'_> {
     pub(super) fn build_scorer(&self, blends: &Blends) -> BlendScorer<'_> {
@@ -29,7 +38,7 @@ impl RankingPlan<'_> {
             .map(|(kind, _)| parameter(kind.name, self.weigh_fit(kind, blends), kind.description));
         let kinds = self.kinship.as_ref().map(|_| match self.row_kind {
             RowKind::Similar => parameter(KindSource::SAME, 1.0, "the kind of the item in view"),
-            _ => parameter(KindSource::COMPLETING, 0.6, "the kinds that people here buy with it"),
+            _ => parameter(KindSource::COMPLETING, 1.0, "the kinds that people here buy with it"),
         });
         let fits: Vec<_> = fits.chain(kinds).filter(|fit| fit.weight > 0.0).collect();
         let editors = match RequestedRow::is_plain(self.row_kind) {
@@ -68,6 +77,9 @@ impl RankingPlan<'_> {
             plan: self,
             blend,
             fit_count: fits.len(),
+            limit: 0,
+            can_fill: true,
+            repeat_factors: OnceCell::new(),
             parameters: fits.into_iter().chain(others).chain(again).collect(),
         }
     }
@@ -80,15 +92,47 @@ pub(super) struct BlendScorer<'a> {
     /// The weights, those of the fits first.
     parameters: Vec<RankingParameter>,
     fit_count: usize,
+    limit: u32,
+    /// Whether the slate may have items that no data speak for.
+    can_fill: bool,
+    repeat_factors: OnceCell<BTreeMap<RowId, f32>>,
 }
 
 impl BlendScorer<'_> {
+    pub(super) fn for_request(
+        self,
+        request: &RecommendationInput<'_>,
+        row: &RequestedRow<'_>,
+    ) -> Self {
+        Self { limit: request.query.limit, can_fill: row.can_fill(request), ..self }
+    }
+
+    /// Returns the factor of each candidate by its place among those of its kind.
+    fn weigh_repeats(&self, candidates: &[Candidate]) -> BTreeMap<RowId, f32> {
+        let evidence = self.plan.evidence;
+        let id_of = |row| evidence.catalog.metadata(row).map(|item| item.id.stable_hash());
+        let mut ranked = Vec::from_iter(candidates.iter().map(|it| (it.row, self.score(it))));
+        ranked.sort_by(|a, b| b.1.total_cmp(&a.1).then_with(|| id_of(a.0).cmp(&id_of(b.0))));
+        let mut counts = BTreeMap::<u32, u32>::new();
+        let weigh = |(row, _)| {
+            let place = counts.entry(evidence.kind_of(row)?).or_default();
+            *place += 1;
+            let is_crowded = *place > self.limit.div_ceil(2).max(2);
+            let factor = (*place as f32).powf(-REPEAT_EXPONENT);
+            Some((row, if is_crowded { CROWDED_FACTOR * factor } else { factor }))
+        };
+        ranked.into_iter().filter_map(weigh).collect()
+    }
+
     fn fit_factor(&self, row: RowId) -> f32 {
         if self.fit_count == 0 {
             return 1.0;
         }
         let by_kind = self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.fit_factor(row));
-        by_kind * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
+        let by_repeat = self.repeat_factors.get().and_then(|all| all.get(&row)).unwrap_or(&1.0);
+        by_kind
+            * by_repeat
+            * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
     }
 
     fn weigh(&self, score: &SourceScore, fit_factor: f32) -> f32 {
@@ -108,6 +152,16 @@ impl CandidateScorer for BlendScorer<'_> {
     fn score(&self, candidate: &Candidate) -> f32 {
         let fit_factor = self.fit_factor(candidate.row);
         candidate.source_scores.iter().map(|score| self.weigh(score, fit_factor)).sum()
+    }
+
+    fn review_candidates(&self, candidates: &mut Vec<Candidate>) {
+        let kind = self.plan.row_kind;
+        if !self.can_fill {
+            candidates.retain(|it| it.source_scores.iter().any(|score| is_backing(kind, score)));
+        }
+        if matches!(kind, RowKind::Together | RowKind::Cart) && self.plan.kinship.is_some() {
+            let _ = self.repeat_factors.set(self.weigh_repeats(candidates));
+        }
     }
 
     fn is_minor(&self, source: &str) -> bool {

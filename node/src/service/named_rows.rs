@@ -1,5 +1,7 @@
 //! The rows that the operator defines. The catalog group stores them.
 
+use std::collections::BTreeSet;
+
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
@@ -20,13 +22,33 @@ use crate::catalog::{FORMAT, read};
 impl Rows for CatalogService {
     async fn put(&self, request: Request<v1::Row>) -> RpcResult<v1::ChangeRowResponse> {
         let (caller, row) = self.context.accept(request)?;
-        validate_row(&row)?;
+        let checked = validate_row(&row)?;
         if row.experiment.is_some() {
             self.catalog_group()?.require_log_version(LogVersion::ELEVENTH)?;
         }
+        let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
+        if checked.list_arms().any(|arm| arm.fill.is_some())
+            || pins().any(|pin| !pin.with.is_empty())
+        {
+            self.catalog_group()?.require_log_version(LogVersion::THIRTEENTH)?;
+        }
         let definition = Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
-        self.change_row(&caller, Change::PutNamedRow(NamedRowRow { format: FORMAT, definition }))
-            .await
+        let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
+        let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
+        let named = BTreeSet::from_iter(pins().flat_map(|pin| pin.with.iter().chain([&pin.item])));
+        let list_unknown = |reader: &_| {
+            let mut notices = Vec::new();
+            for item in &named {
+                if read::read_item(reader, item)?.is_none() {
+                    let text = format!("a pin names `{item}`, which the catalog lacks so far");
+                    notices.push(v1::Notice { key: "unknown_items".into(), text });
+                }
+            }
+            Ok(notices)
+        };
+        // The row is stored, so a failed look is no error.
+        answer.get_mut().notices = self.read_latest(list_unknown).await.unwrap_or_default();
+        Ok(answer)
     }
 
     async fn get(&self, request: Request<v1::GetRowRequest>) -> RpcResult<v1::Row> {
@@ -63,7 +85,7 @@ impl CatalogService {
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         self.catalog_group()?.require_log_version(LogVersion::EIGHTH)?;
         let revision = self.change_one(change, &allowed_by, no_such_row).await?;
-        Ok(Response::new(v1::ChangeRowResponse { revision }))
+        Ok(Response::new(v1::ChangeRowResponse { revision, notices: Vec::new() }))
     }
 }
 

@@ -98,12 +98,12 @@ impl KnownUser {
         if is_from_before && self.is_gone() { Toggle::Off } else { self.choices.toggle_in_force() }
     }
 
-    /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, or from a
-    /// release that knew no guests.
+    /// Returns whether no merge may take the user as a guest. Facts without a time are from an import, unless the
+    /// user has chosen in an app. Releases before 0.3 gave no facts a time.
     #[must_use]
     pub fn is_account(&self) -> bool {
         let is_imported = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
-        self.role == UserRole::Account || is_imported
+        self.role == UserRole::Account || is_imported && self.choices.asked_at <= BEFORE_ANY_CHOICE
     }
 
     /// Returns the stored age, if it is a child's.

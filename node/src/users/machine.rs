@@ -56,6 +56,7 @@ impl From<CommandOutcome> for UsersOutcome {
             unmatched: outcome.unmatched,
             is_unfinished: outcome.is_unfinished,
             damaged: outcome.damaged,
+            refunds: outcome.refunds,
             consent: outcome.consent.map(|state| state.to_row()),
             ..Self::default()
         }

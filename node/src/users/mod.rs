@@ -24,11 +24,12 @@ pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
 pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, UserErasure};
 pub use commands::checks::check_command;
 pub use commands::links::GUESTS_MAX;
+pub use commands::orders::BuyerCensus;
 pub use commands::restored_part::AppliedPart;
 pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
 pub use machine::UsersMachine;
 pub use popular::{ItemPopularity, release_popular_items};
-pub(crate) use popular::{release_shared_counts, share_counts};
+pub(crate) use popular::{append_rough_items, release_shared_counts, share_counts};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
@@ -42,4 +43,4 @@ pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
 pub use rows::tally::StoredTally;
-pub(crate) use rows::tally::census_to_row;
+pub(crate) use rows::tally::{census_to_row, label_to_cells, label_to_revenue_cells};

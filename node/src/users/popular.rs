@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
+use bailiwick_core::learning::count_proven_users;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::peer::PopularCount;
 use bailiwick_proto::store::CounterRow;
@@ -49,6 +50,21 @@ pub(crate) fn release_shared_counts(counts: &[PopularCount], k_min: u32) -> Vec<
     released.take(RELEASED_ITEMS_MAX).collect()
 }
 
+/// Continues released items with those that have only a rounded count. These weigh less than the last released one.
+pub(crate) fn append_rough_items<'a>(
+    released: &mut Vec<(ItemId, f64)>,
+    rough: impl Iterator<Item = (&'a ItemId, u32)>,
+    k_min: u32,
+) {
+    let unit = released.last().map_or(1.0, |(_, weight)| *weight) / f64::from(k_min + 1);
+    let known = BTreeSet::from_iter(released.iter().map(|(item, _)| item.clone()));
+    let rest = rough.filter(|(item, _)| !known.contains(*item));
+    let mut rest = Vec::from_iter(rest.take(RELEASED_ITEMS_MAX.saturating_sub(known.len())));
+    rest.sort_by_cached_key(|(item, users)| (Reverse(*users), item.stable_hash()));
+    let weigh = |(item, users): (&ItemId, u32)| (item.clone(), unit * f64::from(users.min(k_min)));
+    released.extend(rest.into_iter().map(weigh));
+}
+
 /// Returns the `most` heaviest items that have `k_min` users, each with its users and its weight.
 fn add_counters<'a>(
     groups: impl Iterator<Item = &'a ItemPopularity>,
@@ -62,7 +78,12 @@ fn add_counters<'a>(
     let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
     let add_up = |item: &ItemId| {
         let counters = groups.iter().filter_map(|group| group.counters.get(item));
-        let users: u64 = counters.clone().map(|counter| u64::from(counter.user_count)).sum();
+        let sum = |count: fn(&ItemCounter) -> u32| {
+            counters.clone().map(count).fold(0, u32::saturating_add)
+        };
+        let together =
+            count_proven_users(sum(|it| it.linked), sum(|it| it.counted), sum(|it| it.joint));
+        let users = u64::from(together.max(sum(|it| it.linked.max(it.counted))));
         let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
         (users >= k_min.into()).then(|| (item.clone(), users, weight))
     };
@@ -100,7 +121,11 @@ struct PopularityRanking {
 
 #[derive(Clone, Copy, PartialEq)]
 struct ItemCounter {
+    /// The largest of the next three numbers.
     user_count: u32,
+    linked: u32,
+    counted: u32,
+    joint: u32,
     weight: f64,
     day: i64,
 }
@@ -111,10 +136,9 @@ struct PopularityRank(i64);
 
 impl ItemCounter {
     fn from_row(row: &CounterRow) -> Self {
-        // INVARIANT: linked users and users of one day may be the same people. So only the larger number is
-        // proven, and not the sum.
-        let user_count = row.people.max(row.day_best);
-        Self { user_count, weight: row.weight, day: row.at_ms.div_euclid(DAY_MS) }
+        let (linked, counted, joint) = (row.people, row.day_best, row.joint_people);
+        let (user_count, day) = (linked.max(counted).max(joint), row.at_ms.div_euclid(DAY_MS));
+        Self { user_count, linked, counted, joint, weight: row.weight, day }
     }
 
     /// Returns `-(log2 w + day / 30)` in millionths. A weight of a later day ranks higher, because it has

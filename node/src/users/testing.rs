@@ -58,6 +58,9 @@ pub(crate) fn test_event(id: &str, item: &str, kind: &str) -> UserEvent {
         position: None,
         order: None,
         undo: None,
+        sale: None,
+        item_kind: None,
+        is_by_order: false,
     }
 }
 

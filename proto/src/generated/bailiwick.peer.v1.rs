@@ -722,6 +722,14 @@ pub struct SharedLists {
     /// The domain's most popular items, heaviest first.
     #[prost(message, repeated, tag = "13")]
     pub popular: ::prost::alloc::vec::Vec<PopularCount>,
+    /// For each item: its users, rounded down, and the number of its kind.
+    #[prost(uint32, repeated, tag = "14")]
+    pub rough_users: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "15")]
+    pub kinds: ::prost::alloc::vec::Vec<u32>,
+    /// The kinds that are bought together, as `ItemNeighbors::to_bytes` writes them.
+    #[prost(bytes = "vec", tag = "16")]
+    pub kind_pairs: ::prost::alloc::vec::Vec<u8>,
 }
 /// The sum of an item's counters in all groups of a domain. It may rest on fewer users than a pack releases.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -816,6 +816,9 @@ pub struct NamedRowRow {
     pub format: u32,
     #[prost(message, optional, tag = "2")]
     pub definition: ::core::option::Option<crate::v1::Row>,
+    /// The log index at which this definition replaced another one, or none. From log version 13 on.
+    #[prost(uint64, optional, tag = "3")]
+    pub changed_index: ::core::option::Option<u64>,
 }
 /// The item that a SKU belongs to.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -957,7 +960,10 @@ pub struct UsersCommand {
     pub at_ms: i64,
     #[prost(uint32, tag = "3")]
     pub tenant: u32,
-    #[prost(oneof = "users_command::Change", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(
+        oneof = "users_command::Change",
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
     pub change: ::core::option::Option<users_command::Change>,
 }
 /// Nested message and enum types in `UsersCommand`.
@@ -987,6 +993,9 @@ pub mod users_command {
         Statement(super::OrderedStatement),
         #[prost(message, tag = "13")]
         HomeLearning(super::HomeLearning),
+        /// From log version 13 on, in a domain's first group.
+        #[prost(message, tag = "14")]
+        Orders(super::OrdersChange),
     }
 }
 /// A statement in the order of its domain. It is both the command and its row.
@@ -1354,6 +1363,9 @@ pub struct AggregateBody {
     /// From log version 11 on.
     #[prost(message, repeated, tag = "2")]
     pub tallies: ::prost::alloc::vec::Vec<TallyChange>,
+    /// From log version 13 on.
+    #[prost(message, repeated, tag = "3")]
+    pub revenue: ::prost::alloc::vec::Vec<RevenueChange>,
 }
 /// The facts about a list by which the report counts it. A `log_id` carries them, sealed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1384,6 +1396,12 @@ pub struct ListLabel {
     /// The length of the list. Lists of release 0.3 don't say.
     #[prost(uint32, optional, tag = "10")]
     pub items: ::core::option::Option<u32>,
+    /// The place of the purpose in its list. 0 stands for a page.
+    #[prost(uint32, tag = "11")]
+    pub purpose: u32,
+    /// Only in the key of a RevenueRow.
+    #[prost(string, tag = "12")]
+    pub currency: ::prost::alloc::string::String,
 }
 /// Adds to the tallies of a label.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1419,6 +1437,99 @@ pub struct TallyRow {
     #[prost(fixed64, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<u64>,
 }
+/// Adds a purchase to the revenue of its list's cell, or takes it back.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RevenueChange {
+    #[prost(message, optional, tag = "1")]
+    pub label: ::core::option::Option<ListLabel>,
+    #[prost(message, optional, tag = "2")]
+    pub sale: ::core::option::Option<StoredSale>,
+    #[prost(bool, tag = "3")]
+    pub is_refund: bool,
+    /// A keyed hash of the buyer.
+    #[prost(fixed32, tag = "4")]
+    pub buyer: u32,
+    /// The keyed hash of buyer and purchase. It serves to ignore repetitions.
+    #[prost(bytes = "vec", tag = "5")]
+    pub mark: ::prost::alloc::vec::Vec<u8>,
+}
+/// The revenue of one day's cell in one currency.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevenueRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The thousandths of the currency in each bucket.
+    #[prost(uint64, repeated, tag = "2")]
+    pub amounts: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "3")]
+    pub purchases: u64,
+    /// 1024 bits. Each buyer sets one.
+    #[prost(fixed64, repeated, tag = "4")]
+    pub buyers: ::prost::alloc::vec::Vec<u64>,
+}
+/// The price of a purchase.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredSale {
+    #[prost(double, tag = "1")]
+    pub price: f64,
+    #[prost(uint32, tag = "2")]
+    pub quantity: u32,
+    #[prost(string, tag = "3")]
+    pub currency: ::prost::alloc::string::String,
+    /// The day whose revenue has the purchase.
+    #[prost(uint32, optional, tag = "4")]
+    pub booked_day: ::core::option::Option<u32>,
+}
+/// Marks the lines of orders, and says how many different people bought in one call of an import. It names no user.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OrdersChange {
+    /// By the keyed hash of the order's number and the line.
+    #[prost(message, repeated, tag = "1")]
+    pub lines: ::prost::alloc::vec::Vec<MarkedLine>,
+    #[prost(message, repeated, tag = "2")]
+    pub buyers: ::prost::alloc::vec::Vec<JointBuyers>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MarkedLine {
+    #[prost(bytes = "vec", tag = "1")]
+    pub hash: ::prost::alloc::vec::Vec<u8>,
+    /// The day of the order, counted from 1970-01-01.
+    #[prost(uint32, tag = "2")]
+    pub day: u32,
+    #[prost(enumeration = "LineState", tag = "3")]
+    pub state: i32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JointBuyers {
+    /// The key of a counter.
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint32, tag = "2")]
+    pub people: u32,
+}
+/// The mark of one line of an order.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderMarkRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint32, tag = "2")]
+    pub day: u32,
+    #[prost(enumeration = "LineState", tag = "3")]
+    pub state: i32,
+    /// The day on which the mark was set.
+    #[prost(uint32, tag = "4")]
+    pub marked_day: u32,
+}
+/// The days of the orders whose marks have expired, both included.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderSpanRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    #[prost(uint32, tag = "2")]
+    pub first_day: u32,
+    #[prost(uint32, tag = "3")]
+    pub last_day: u32,
+}
 /// The users that were merged with this one, by their row keys. An erasure reaches all of them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MergedRow {
@@ -1433,6 +1544,9 @@ pub struct MergedRow {
     /// From log version 13 on: this user's UserName, sealed under a key of the domain.
     #[prost(message, optional, tag = "4")]
     pub name: ::core::option::Option<Sealed>,
+    /// For an account that had no history: the guest whose arms of experiments it keeps. From log version 13 on.
+    #[prost(bytes = "vec", optional, tag = "5")]
+    pub first_guest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// The id of a merged user. Other domains find a slice only by it, and the app has dropped it by the time of an erasure.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1462,6 +1576,11 @@ pub struct AggregateEvent {
     /// For a purchase: the keyed hash of user and order. From log version 7 on.
     #[prost(bytes = "vec", tag = "6")]
     pub order_mark: ::prost::alloc::vec::Vec<u8>,
+    /// For a purchase, from log version 13 on: the hash of the item's kind, and the keyed hash of user and kind.
+    #[prost(fixed64, optional, tag = "7")]
+    pub kind: ::core::option::Option<u64>,
+    #[prost(bytes = "vec", tag = "8")]
+    pub kind_mark: ::prost::alloc::vec::Vec<u8>,
 }
 /// The purchases of one order so far, sealed under the day's salt.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1477,6 +1596,10 @@ pub struct OrderLine {
     pub item: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "2")]
     pub person_mark: ::prost::alloc::vec::Vec<u8>,
+    #[prost(fixed64, optional, tag = "3")]
+    pub kind: ::core::option::Option<u64>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub kind_mark: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRow {
@@ -1571,6 +1694,9 @@ pub struct BucketRow {
     pub values: ::prost::alloc::vec::Vec<f64>,
     #[prost(uint32, repeated, tag = "6")]
     pub positions: ::prost::alloc::vec::Vec<u32>,
+    /// The prices, by the places of their events. From log version 13 on.
+    #[prost(btree_map = "uint32, message", tag = "7")]
+    pub sales: ::prost::alloc::collections::BTreeMap<u32, StoredSale>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedRow {
@@ -1641,6 +1767,12 @@ pub struct EventRow {
     pub of: ::prost::alloc::string::String,
     #[prost(string, tag = "11")]
     pub event: ::prost::alloc::string::String,
+    /// From log version 13 on.
+    #[prost(message, optional, tag = "12")]
+    pub sale: ::core::option::Option<StoredSale>,
+    /// For an undo: true if the purchase may have another id, since its order came by another way.
+    #[prost(bool, tag = "13")]
+    pub is_by_order: bool,
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1819,6 +1951,9 @@ pub struct CounterRow {
     pub recent: f64,
     #[prost(uint32, tag = "9")]
     pub recent_day: u32,
+    /// The largest number of distinct buyers in one call of an import, linked or not. From log version 13 on.
+    #[prost(uint32, tag = "10")]
+    pub joint_people: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaltRow {
@@ -1829,7 +1964,7 @@ pub struct SaltRow {
     #[prost(message, optional, tag = "4")]
     pub salt: ::core::option::Option<WrappedKey>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersOutcome {
     #[prost(uint32, tag = "1")]
     pub accepted: u32,
@@ -1856,6 +1991,9 @@ pub struct UsersOutcome {
     /// The buckets that an expiry has deleted, since they could not be read.
     #[prost(uint32, tag = "10")]
     pub damaged: u32,
+    /// The purchases that were taken back, as far as a day's revenue has them.
+    #[prost(message, repeated, tag = "11")]
+    pub refunds: ::prost::alloc::vec::Vec<EventRow>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {
@@ -1957,6 +2095,12 @@ pub struct BufferedBody {
     /// The time by which the request's token was issued, if it says so.
     #[prost(int64, optional, tag = "4")]
     pub issued_ms: ::core::option::Option<i64>,
+    /// The orders of the purchases, by the places of their events.
+    #[prost(btree_map = "uint32, string", tag = "5")]
+    pub orders: ::prost::alloc::collections::BTreeMap<
+        u32,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecisionFacts {
@@ -2274,6 +2418,39 @@ impl UserRole {
             "USER_ROLE_OPEN" => Some(Self::Open),
             "USER_ROLE_ACCOUNT" => Some(Self::Account),
             "USER_ROLE_GUEST" => Some(Self::Guest),
+            _ => None,
+        }
+    }
+}
+/// How far a line of an order has come. It only moves on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LineState {
+    New = 0,
+    Counted = 1,
+    Linked = 2,
+    Refunded = 3,
+}
+impl LineState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::New => "LINE_STATE_NEW",
+            Self::Counted => "LINE_STATE_COUNTED",
+            Self::Linked => "LINE_STATE_LINKED",
+            Self::Refunded => "LINE_STATE_REFUNDED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LINE_STATE_NEW" => Some(Self::New),
+            "LINE_STATE_COUNTED" => Some(Self::Counted),
+            "LINE_STATE_LINKED" => Some(Self::Linked),
+            "LINE_STATE_REFUNDED" => Some(Self::Refunded),
             _ => None,
         }
     }

@@ -65,6 +65,10 @@ pub struct RecommendRequest {
     #[prost(string, optional, tag = "14")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub page: ::core::option::Option<::prost::alloc::string::String>,
+    /// If false, the row has only items that data speak for, and may be short or empty. The default is the named row's, or true.
+    #[prost(bool, optional, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub fill: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -186,6 +190,10 @@ pub struct Row {
     #[prost(message, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub experiment: ::core::option::Option<Experiment>,
+    /// The `fill` of a request that has none.
+    #[prost(bool, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub fill: ::core::option::Option<bool>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -215,6 +223,9 @@ pub struct Experiment {
     #[prost(message, repeated, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub boosts: ::prost::alloc::vec::Vec<Boost>,
+    #[prost(bool, optional, tag = "7")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub fill: ::core::option::Option<bool>,
 }
 /// An item with a fixed place.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -224,13 +235,17 @@ pub struct Pin {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
-    /// The place, from 1. The default is the first one that no earlier pin has.
+    /// The place, from 1. The default is the first one that no earlier pin has on the same page.
     #[prost(uint32, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub when: ::core::option::Option<Schedule>,
+    /// If it names items, the pin holds only while one of them is in view or in the cart.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub with: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A higher score for one item, or for the items that pass a filter.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -293,11 +308,15 @@ pub struct DeleteRowRequest {
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangeRowResponse {
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::prost::alloc::string::String,
+    /// The pins that name items which the catalog lacks. The row is stored all the same.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -548,6 +567,10 @@ pub struct GetReportRequest {
     #[prost(string, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub row: ::core::option::Option<::prost::alloc::string::String>,
+    /// If true, the report is that of a simulated shop. It shows what a month of traffic looks like.
+    #[prost(bool, optional, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub made_up: ::core::option::Option<bool>,
 }
 /// Lists and the reactions to them. A day's cell with fewer than `k_min` people joins one that is named `(other)`.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -567,7 +590,7 @@ pub struct Report {
     #[prost(uint32, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub k_min: u32,
-    /// The sums by row, variant and place together. The four lists below are sums of the same figures.
+    /// The sums by purpose, row, variant and place together. The other lists are sums of the same figures.
     #[prost(message, repeated, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub cells: ::prost::alloc::vec::Vec<ReportLine>,
@@ -577,6 +600,7 @@ pub struct Report {
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub rows: ::prost::alloc::vec::Vec<ReportLine>,
+    /// Only the lists of pages. Few people open a mail, whatever its variant.
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub variants: ::prost::alloc::vec::Vec<ReportLine>,
@@ -591,11 +615,26 @@ pub struct Report {
     #[prost(message, repeated, tag = "11")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub experiments: ::prost::alloc::vec::Vec<ExperimentReport>,
+    /// The revenue of the days that had too few buyers, for each month that has ended within the report's days.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub months: ::prost::alloc::vec::Vec<ReportLine>,
+    /// The revenue of all cells, by currency.
+    #[prost(btree_map = "string, double", tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub revenue: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
+    /// True for the report of a simulated shop.
+    #[prost(bool, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_made_up: bool,
 }
 /// A reaction counts for the day of its list, and once for each item of that list.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportLine {
     #[prost(string, optional, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -621,6 +660,21 @@ pub struct ReportLine {
     #[prost(uint64, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purchases: u64,
+    /// The price of the purchases, by currency. An amount shows once its day has ended, and only over `k_min` buyers.
+    #[prost(btree_map = "string, double", tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub revenue: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f64,
+    >,
+    /// notification or advertising. It is absent for the lists of pages.
+    #[prost(string, optional, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub purpose: ::core::option::Option<::prost::alloc::string::String>,
+    /// Such as 2027-01.
+    #[prost(string, optional, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub month: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -650,6 +704,13 @@ pub struct ExperimentReport {
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub age_bands: ::prost::alloc::vec::Vec<ExperimentResult>,
+    /// The kinds of the row and of its control, while the experiment runs.
+    #[prost(string, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub main_kind: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "9")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub control_kind: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -673,6 +734,10 @@ pub struct ExperimentResult {
     #[prost(message, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub purchases: ::core::option::Option<Lift>,
+    /// By revenue a list, for each currency whose amounts show in both arms. Places and age bands have none.
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub revenue: ::prost::alloc::vec::Vec<Lift>,
 }
 /// The gain of the main arm over the control: 0.1 is 10 % more. The 95 % interval holds however often it is read.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -692,12 +757,16 @@ pub struct Lift {
     #[prost(string, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub verdict: ::prost::alloc::string::String,
+    /// The currency of a lift in revenue.
+    #[prost(string, optional, tag = "5")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Notice {
-    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute or not_a_number.
+    /// erased_user, signal_missing, unknown_items, no_match, unknown_attribute, not_a_number or too_few_users.
     #[prost(string, tag = "1")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key: ::prost::alloc::string::String,
@@ -903,7 +972,8 @@ pub struct Event {
     #[prost(uint32, optional, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u32>,
-    /// The order of a purchase. Without it, a user's purchases with the same `at` are one order. It is not stored.
+    /// The shop's number of a purchase's order. With it, the purchase counts once, however often and by whichever way it
+    /// comes. Without it, a user's purchases with the same `at` are one order.
     #[prost(string, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
@@ -915,6 +985,18 @@ pub struct Event {
     #[prost(string, optional, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub event: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a purchase: the price of one piece, 0 to 1,000,000,000. It needs `currency`.
+    #[prost(double, optional, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub price: ::core::option::Option<f64>,
+    /// The number of pieces, 1 to 100,000. The default is 1.
+    #[prost(uint32, optional, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub quantity: ::core::option::Option<u32>,
+    /// The code of ISO 4217, such as EUR.
+    #[prost(string, optional, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1001,7 +1083,8 @@ pub struct ImportedEvent {
     #[prost(string, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
-    /// The order of a purchase. Without it, a user's purchases with the same `at` are one order. It is not stored.
+    /// The shop's number of a purchase's order. With it, the purchase counts once, however often and by whichever way it
+    /// comes. Without it, a user's purchases with the same `at` are one order.
     #[prost(string, optional, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
@@ -1013,6 +1096,18 @@ pub struct ImportedEvent {
     #[prost(string, optional, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub event: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a purchase: the price of one piece, 0 to 1,000,000,000. It needs `currency`.
+    #[prost(double, optional, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub price: ::core::option::Option<f64>,
+    /// The number of pieces, 1 to 100,000. The default is 1.
+    #[prost(uint32, optional, tag = "14")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub quantity: ::core::option::Option<u32>,
+    /// The code of ISO 4217, such as EUR.
+    #[prost(string, optional, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -2334,6 +2429,27 @@ pub struct LearningStatus {
     #[prost(message, repeated, tag = "10")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub weights: ::prost::alloc::vec::Vec<OccasionWeights>,
+    /// The size of the lists that the answering node serves.
+    #[prost(message, optional, tag = "11")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    pub lists: ::core::option::Option<LearnedLists>,
+}
+/// What a domain has learned by counting. It needs no consent.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LearnedLists {
+    /// The items with enough users to be ranked as popular.
+    #[prost(uint32, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub popular_items: u32,
+    /// The pairs of items, and of kinds, that enough users bought in one order.
+    #[prost(uint32, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub item_pairs: u32,
+    #[prost(uint32, tag = "3")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub kind_pairs: u32,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

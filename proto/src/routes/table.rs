@@ -146,7 +146,7 @@ routes! {
         RouteRules {
             access: READ_REPORTS,
             is_local: true,
-            query: &["days", "row"],
+            query: &["days", "row", "made_up"],
             timeout_seconds_min: 10,
             ..DEFAULTS
         };

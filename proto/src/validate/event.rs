@@ -1,5 +1,7 @@
 //! Checks of events, as apps send them and as rows of an import.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{EventId, ItemId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits;
@@ -12,6 +14,7 @@ use super::{
     validate_receipt,
 };
 use crate::failure::Failure;
+use crate::store::StoredSale;
 use crate::v1;
 
 /// The start of 1990. An earlier time comes from a clock or a field that was never set, and counts as none.
@@ -54,6 +57,8 @@ pub struct CheckedEvent {
     pub order: Option<EventId>,
     /// The events that an undo takes back.
     pub undo: Option<UndoTarget>,
+    /// The price of a purchase.
+    pub sale: Option<StoredSale>,
 }
 
 /// The events about an item that an undo takes back.
@@ -87,8 +92,11 @@ pub struct ImportRow {
 pub fn validate_events(request: v1::RecordEventsRequest) -> ValidationResult<EventBatch> {
     check_len("events", request.events.len(), limits::EVENTS_MAX)?;
     let (mut events, mut errors) = (Vec::with_capacity(request.events.len()), Vec::new());
+    let mut currencies = OrderCurrencies::default();
     for (at, found) in request.events.into_iter().enumerate() {
-        match validate_event(&format!("events[{at}]."), found) {
+        let prefix = format!("events[{at}].");
+        let checked = validate_event(&prefix, found);
+        match checked.and_then(|event| currencies.check_event(&prefix, &event).map(|()| event)) {
             Ok(event) => events.push(event),
             Err(failure) => errors.push(v1::EventError {
                 field: failure.field.unwrap_or_default(),
@@ -143,6 +151,9 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         order,
         of,
         event,
+        price,
+        quantity,
+        currency,
     } = row;
     Ok(ImportRow {
         person: parse_id("person", &person)?,
@@ -153,7 +164,20 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
             .unwrap_or(Consent::None),
         event: validate_event(
             "",
-            v1::Event { id, item, kind, value, at, order, of, event, ..v1::Event::default() },
+            v1::Event {
+                id,
+                item,
+                kind,
+                value,
+                at,
+                order,
+                of,
+                event,
+                price,
+                quantity,
+                currency,
+                ..v1::Event::default()
+            },
         )?,
     })
 }
@@ -162,7 +186,9 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
     let field = |name: &str| format!("{prefix}{name}");
     let (id, item) = (parse_id(&field("id"), &found.id)?, parse_id(&field("item"), &found.item)?);
     let kind = parse_enum(&field("kind"), &found.kind)?;
+    let sale = validate_sale(prefix, &found)?.filter(|_| kind == EventKind::Purchase);
     Ok(CheckedEvent {
+        sale,
         id,
         item,
         kind,
@@ -177,6 +203,50 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
             parse_id(&field("order"), &text)
         })?,
     })
+}
+
+fn validate_sale(prefix: &str, found: &v1::Event) -> ValidationResult<Option<StoredSale>> {
+    let refuse = |field: &str, rule: &str| {
+        Err(Failure::invalid_field(format!("{prefix}{field}"), format!("{prefix}{field} {rule}")))
+    };
+    let (quantity, currency) = (found.quantity.unwrap_or(1), found.currency().to_ascii_uppercase());
+    if !(1..=limits::QUANTITY_MAX).contains(&quantity) {
+        return refuse("quantity", &format!("must be 1 to {}", limits::QUANTITY_MAX));
+    }
+    let Some(price) = found.price else { return Ok(None) };
+    if !(0.0..=limits::PRICE_MAX).contains(&price) {
+        let max = limits::PRICE_MAX;
+        return refuse("price", &format!("must be 0 to {max}; send a refund as an undo"));
+    }
+    if currency.len() != 3 || !currency.bytes().all(|letter| letter.is_ascii_uppercase()) {
+        return refuse(
+            "currency",
+            "must be the three letters of the price's currency, such as EUR",
+        );
+    }
+    Ok(Some(StoredSale { price, quantity, currency, booked_day: None }))
+}
+
+/// The currency of each order among one user's events.
+#[derive(Debug, Default)]
+pub struct OrderCurrencies(BTreeMap<EventId, String>);
+
+impl OrderCurrencies {
+    /// Checks that an event has the currency of its order's earlier events. `prefix` is the event's path.
+    ///
+    /// # Errors
+    /// A [`Failure`] that names the field `currency`.
+    pub fn check_event(&mut self, prefix: &str, event: &CheckedEvent) -> ValidationResult<()> {
+        let Some((order, sale)) = event.order.as_ref().zip(event.sale.as_ref()) else {
+            return Ok(());
+        };
+        if *self.0.entry(order.clone()).or_insert_with(|| sale.currency.clone()) == sale.currency {
+            return Ok(());
+        }
+        let words =
+            format!("{prefix}currency differs within one order; give all its prices in one");
+        Err(Failure::invalid_field(format!("{prefix}currency"), words))
+    }
 }
 
 fn validate_undo(
@@ -215,4 +285,38 @@ fn validate_value(
         _ => return Ok(value),
     };
     Err(Failure::invalid_field(path, words))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_wrong_price_is_named_and_the_rest_of_its_order_goes_on() {
+        let mut events = [
+            json!({"price": 12.5, "quantity": 2, "currency": "eur"}),
+            json!({"price": -1, "currency": "EUR"}),
+            json!({"price": 1e12, "currency": "EUR"}),
+            json!({"price": 1}),
+            json!({"price": 1, "currency": "€"}),
+            json!({"price": 1, "currency": "USD"}),
+            json!({"price": 1, "currency": "EUR", "quantity": 0}),
+        ];
+        for event in &mut events {
+            for (field, value) in
+                [("id", "1"), ("item", "tent"), ("kind", "purchase"), ("order", "7")]
+            {
+                event[field] = value.into();
+            }
+        }
+        let batch =
+            validate_events(serde_json::from_value(json!({"events": events})).unwrap()).unwrap();
+        let sale =
+            StoredSale { price: 12.5, quantity: 2, currency: "EUR".into(), booked_day: None };
+        assert_eq!(batch.events[0].sale, Some(sale));
+        let fields = Vec::from_iter(batch.errors.iter().map(|error| &error.field[10..]));
+        assert_eq!(fields, ["price", "price", "currency", "currency", "currency", "quantity"]);
+    }
 }

@@ -13,8 +13,8 @@ use super::filter::validate_filter;
 use super::text::{shorten_for_message, validate_label};
 use super::time::parse_time;
 use super::{
-    EventKind, EventKindSet, ValidationResult, check_len, parse_enum, parse_id, read_present,
-    validate_optional,
+    EventKind, EventKindSet, ValidationResult, check_len, parse_enum, parse_id, parse_item_ids,
+    read_present, validate_optional,
 };
 use crate::failure::Failure;
 use crate::v1;
@@ -93,12 +93,31 @@ pub struct NamedRow {
     pub filter: AttributeFilter,
     /// The `hide` of a request that has none.
     pub hide: Option<EventKindSet>,
+    /// The `fill` of a request that has none.
+    pub fill: Option<bool>,
     /// The items with fixed places.
     pub pins: Vec<RowPin>,
     /// The items with a higher score.
     pub boosts: Vec<RowBoost>,
     /// The experiment in which this definition is the main arm.
     pub experiment: Option<Box<RowExperiment>>,
+}
+
+impl NamedRow {
+    /// Gives the experiment an id of this change of the row. So the same definition, put again later, starts from scratch.
+    #[must_use]
+    pub fn with_change(mut self, log_index: Option<u64>) -> Self {
+        if let Some((experiment, log_index)) = self.experiment.as_mut().zip(log_index) {
+            let mixed = SplitMix64::from_words(experiment.id.into(), &[log_index]).next_u64();
+            experiment.id = (mixed as u32).max(1);
+        }
+        self
+    }
+
+    /// Returns the definitions of all arms.
+    pub fn list_arms(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(self.experiment.as_ref().map(|experiment| &experiment.control))
+    }
 }
 
 /// The second definition of a row, and the share of users who get it.
@@ -119,6 +138,8 @@ pub struct RowPin {
     pub item: ItemId,
     /// The place, from 0.
     pub place: usize,
+    /// The items of which one must be in view or in the cart, unless there are none.
+    pub with: Vec<ItemId>,
     /// The times at which the pin holds.
     pub schedule: RowSchedule,
 }
@@ -190,15 +211,22 @@ fn validate_experiment(
     main_kind: RowKind,
     found: v1::Experiment,
 ) -> ValidationResult<RowExperiment> {
-    let v1::Experiment { share, kind, filter, hide, pins, boosts } = found;
+    let v1::Experiment { share, kind, filter, hide, pins, boosts, fill } = found;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
         let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the experiment, leave it out";
         return Err(Failure::invalid_field("share", words));
     }
     let kind = kind.unwrap_or_else(|| RowKind::Popular.as_str().to_owned());
-    let control =
-        validate_definition(&v1::Row { kind, filter, hide, pins, boosts, ..v1::Row::default() })?;
+    let control = validate_definition(&v1::Row {
+        kind,
+        filter,
+        hide,
+        pins,
+        boosts,
+        fill,
+        ..v1::Row::default()
+    })?;
     if control.kind.needs_item() && !main_kind.needs_item() {
         return Err(Failure::invalid_field(
             "kind",
@@ -215,8 +243,13 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
     check_len("boosts", found.boosts.len(), limits::PROMOTIONS_MAX)?;
     let mut pins: Vec<RowPin> = Vec::new();
     for (at, pin) in found.pins.iter().enumerate() {
-        let free = (1..)
-            .find(|position| pins.iter().all(|earlier| earlier.place + 1 != *position as usize));
+        let shares_page = |earlier: &&RowPin| {
+            let is_named = |item: &ItemId| pin.with.iter().any(|own| own == item.as_str());
+            pin.with.is_empty() || earlier.with.is_empty() || earlier.with.iter().any(is_named)
+        };
+        let taken =
+            Vec::from_iter(pins.iter().filter(shares_page).map(|earlier| earlier.place + 1));
+        let free = (1..).find(|position| !taken.contains(&(*position as usize)));
         pins.push(validate_pin(
             &format!("pins[{at}]"),
             &v1::Pin { position: pin.position.or(free), ..pin.clone() },
@@ -227,6 +260,7 @@ fn validate_definition(found: &v1::Row) -> ValidationResult<NamedRow> {
         kind: parse_enum("kind", &found.kind)?,
         filter: parse_conditions("filter", found.filter.as_ref())?,
         hide: parse_hidden_kinds(found.hide.clone())?,
+        fill: found.fill,
         pins,
         boosts: boosts
             .map(|(at, boost)| validate_boost(&format!("boosts[{at}]"), boost))
@@ -264,6 +298,7 @@ fn validate_pin(path: &str, found: &v1::Pin) -> ValidationResult<RowPin> {
     Ok(RowPin {
         item: parse_id(&format!("{path}.item"), &found.item)?,
         place: place as usize,
+        with: parse_item_ids(&format!("{path}.with"), &found.with, limits::PROMOTIONS_MAX)?,
         schedule: validate_schedule(
             &format!("{path}.when"),
             found.when.clone().unwrap_or_default(),

@@ -33,7 +33,7 @@ pub struct RawConsole {
     #[schemars(example = &"/etc/bailiwick/console.secret")]
     client_secret_file: Option<PathBuf>,
     /// The scopes to ask for, besides `openid`. The page Cluster also needs `cluster:admin`, Report `reports:read`,
-    /// Requests `privacy:requests`, and Regulator `audit:read`.
+    /// Requests `privacy:requests`, Regulator `audit:read`, and Products `items:write` and `recommend`.
     #[schemars(extend("default" = SCOPES))]
     scopes: Option<Vec<String>>,
     /// Further parameters of the login, which some providers need to name the audience.

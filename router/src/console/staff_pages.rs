@@ -135,8 +135,13 @@ async fn show_cluster(caller: LoggedIn) -> PageResult {
 }
 
 async fn show_report(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
-    let asked = select_query(&query, &["days", "row"]);
-    let (report, view) = (caller.fetch_report(&asked).await?, caller.fetch_view().await?);
+    let asked = select_query(&query, &["days", "row", "made_up"]);
+    let (mut report, view) = (caller.fetch_report(&asked).await?, caller.fetch_view().await?);
+    // A development cluster has no traffic yet, so its page opens with the simulated shop.
+    let is_empty = report.days.is_empty() && report.experiments.is_empty();
+    if is_empty && asked.is_empty() && view.login.dev_site.is_some() {
+        report = caller.fetch_report("made_up=true").await?;
+    }
     caller.render(move || pages::render_report(&view, &report, &query)).await
 }
 

@@ -206,6 +206,11 @@ impl QueryParameters {
         self.0.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.clone())
     }
 
+    pub(crate) fn get_flag(&self, wanted: &str) -> Result<Option<bool>, Failure> {
+        let bad = |_| Failure::invalid_field(wanted, format!("{wanted} must be true or false"));
+        self.get_text(wanted).map(|text| text.parse().map_err(bad)).transpose()
+    }
+
     pub(crate) fn get_number(&self, wanted: &str) -> Result<Option<u32>, Failure> {
         let parse = |text: String| {
             let bad = |_| Failure::invalid_field(wanted, format!("{wanted} is not a whole number"));

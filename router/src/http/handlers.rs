@@ -157,6 +157,7 @@ fn parse_report_query(input: &HttpInput) -> HandlerResult<v1::GetReportRequest> 
     Ok(v1::GetReportRequest {
         days: input.query.get_number("days")?,
         row: input.query.get_text("row"),
+        made_up: input.query.get_flag("made_up")?,
     })
 }
 

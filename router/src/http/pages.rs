@@ -1,13 +1,21 @@
 //! The web pages of the public port: the reference at `/docs`, a user's data at `/me`, and the files that pages load.
 
+use std::io::Read as _;
+use std::sync::LazyLock;
+
 use axum::Router;
-use axum::response::{Html, Response};
+use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use bailiwick_pages::reference::render_reference;
 use bailiwick_pages::{ASSETS, ROW_SCRIPT, SECURITY_HEADERS, SiteKind, render_my_data};
 use bytes::Bytes;
-use http::HeaderValue;
-use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE};
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
+use http::header::{
+    ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE,
+    VARY,
+};
+use http::{HeaderMap, HeaderValue};
 
 use super::openapi;
 use super::response::HttpFailure;
@@ -16,14 +24,30 @@ use super::response::HttpFailure;
 pub(crate) fn build_routes(shop: Option<Router>) -> Router {
     let site = if shop.is_some() { SiteKind::Development } else { SiteKind::Production };
     let reference = Html(Bytes::from(render_reference(&openapi::build_document(), site)));
-    let for_other_sites = [
+    let pages = shop.unwrap_or_default().route("/docs", get(reference));
+    let pages = pages.route("/me", get(Html(Bytes::from(render_my_data()))));
+    build_site(pages.route(ROW_SCRIPT.path, get(serve_row_script)))
+}
+
+/// Serves the tag to the pages of other sites, packed if the browser takes that.
+async fn serve_row_script(request: HeaderMap) -> Response {
+    static PACKED: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
+        let (mut encoder, mut packed) =
+            (GzEncoder::new(ROW_SCRIPT.text.as_bytes(), Compression::best()), Vec::new());
+        encoder.read_to_end(&mut packed).ok().map(|_| packed)
+    });
+    let headers = [
         (CONTENT_TYPE, ROW_SCRIPT.media_type),
         (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
         (CACHE_CONTROL, "public, max-age=3600"),
+        (VARY, "accept-encoding"),
     ];
-    let pages = shop.unwrap_or_default().route("/docs", get(reference));
-    let pages = pages.route("/me", get(Html(Bytes::from(render_my_data()))));
-    build_site(pages.route(ROW_SCRIPT.path, get((for_other_sites, ROW_SCRIPT.text))))
+    let accepted = request.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    let takes_gzip = accepted.is_some_and(|all| all.split(',').any(|own| own.trim() == "gzip"));
+    match PACKED.as_deref().filter(|_| takes_gzip) {
+        Some(packed) => (headers, [(CONTENT_ENCODING, "gzip")], packed).into_response(),
+        None => (headers, ROW_SCRIPT.text).into_response(),
+    }
 }
 
 /// Adds the style sheet, the scripts and the security headers to the routes of pages.
@@ -51,6 +75,19 @@ mod tests {
     use tower::ServiceExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_tag_comes_packed_only_to_those_who_ask() {
+        for (accepted, expected) in [("br, gzip", Some("gzip")), ("identity", None)] {
+            let request = http::Request::get(ROW_SCRIPT.path).header(ACCEPT_ENCODING, accepted);
+            let answer =
+                build_routes(None).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+            assert_eq!(
+                answer.headers().get(CONTENT_ENCODING).map(|it| it.to_str().unwrap()),
+                expected
+            );
+        }
+    }
 
     #[tokio::test]
     async fn a_router_has_the_reference_and_no_shop() {

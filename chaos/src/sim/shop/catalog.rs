@@ -40,7 +40,7 @@ impl<H: ShopHost> Shop<H> {
         self.demand(&staff, Route::PutItems, "", items).await?;
         let patches = Value::from_iter((0..3).map(|_| draw_patch(dice)));
         self.demand(&self.staff(pick_home(dice)), Route::PatchItems, "", patches).await?;
-        let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new"}});
+        let row = json!({"kind": "for_you", "pins": [{"item": pick_name(dice)}], "experiment": {"kind": "new", "fill": false}});
         self.demand(&staff, Route::PutRow, pick_name(dice), row).await?;
         let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;

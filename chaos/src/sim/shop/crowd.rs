@@ -95,7 +95,7 @@ impl<H: ShopHost> Shop<H> {
         let list = self.offer(user, Route::Recommend, "", json!({"row": row, "limit": 3})).await?;
         let (item, log_id) = (text_at(&list, "/items/0/item"), text_at(&list, "/decision/log_id"));
         let events = ["impression", "view", "purchase"]
-            .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id}));
+            .map(|kind| json!({"id": format!("{kind}-{}", pick_name(dice)), "item": item, "kind": kind, "log_id": log_id, "price": 9.5, "currency": "EUR"}));
         self.offer(user, Route::RecordEvents, "", json!({"events": events})).await
     }
 

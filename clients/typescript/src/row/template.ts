@@ -1,7 +1,7 @@
 import type { Schemas } from "../types.js";
 import { toWebAddress } from "./dom.js";
 
-/** A gap such as `{title}`, or `{list_price:money}`. */
+/** A gap such as `{title}`, or `{regular_price:money}`. */
 const GAP = /\{([\w.-]+)(:money)?\}/g;
 const WHOLE_GAP = new RegExp(`^${GAP.source}$`);
 /** The attributes whose values no browser runs or fetches. */

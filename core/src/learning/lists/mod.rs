@@ -3,12 +3,13 @@
 //! Lists need counting alone, so they follow events within minutes. They never leave their domain.
 //!
 //! INVARIANT: a list holds an item only if `item_min` users took it, and a pair only if `pair_min` users took both.
-//! Events about rarer items change no list.
+//! Events about rarer items count only for their kind.
 
 pub(crate) mod history;
 pub(crate) mod home_neighbors;
 pub(crate) mod neighbors;
 mod orders;
+mod rough;
 pub(crate) mod scores;
 mod sequence;
 #[cfg(test)]
@@ -17,11 +18,12 @@ pub(crate) mod texts;
 pub(crate) mod together;
 pub(crate) mod trends;
 
-pub use orders::{OrderCounts, OrderPair};
+pub use orders::{OrderCounts, OrderPair, count_proven_users};
+pub use rough::{CountedItem, RoughCounts};
 
 use self::history::{TimedHistory, count_users};
 use crate::learning::{HomeNeighbors, InteractionMatrix, ItemNeighbors, LearningError};
-use crate::policy::SupportFloor;
+use crate::policy::{LimitKind, SupportFloor};
 
 /// The lists that a domain learns from its users.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +40,8 @@ pub struct DomainLists {
     pub adjacent: ItemNeighbors,
     /// The items that users buy in one order.
     pub orders: ItemNeighbors,
+    /// The counts below `k_min`. A request reads them through [`DomainLists::find_rough`].
+    pub rough: RoughCounts,
 }
 
 impl DomainLists {
@@ -56,7 +60,15 @@ impl DomainLists {
         let user_counts = count_users(items, histories, floor.item_min);
         let [next, adjacent] = sequence::build_lists(histories, &user_counts, floor.pair_min);
         let (taste, orders) = (HomeNeighbors::build(&users), orders.build_lists(items, floor));
-        Ok(Self { floor, user_counts, taste, next, adjacent, orders })
+        Ok(Self {
+            floor,
+            user_counts,
+            taste,
+            next,
+            adjacent,
+            orders,
+            rough: RoughCounts::default(),
+        })
     }
 
     /// Returns the fewest users behind an entry that a request with this floor may use. A pair's users took both
@@ -67,6 +79,15 @@ impl DomainLists {
             true => wanted.pair_min.max(wanted.item_min),
             false => wanted.pair_min,
         }
+    }
+
+    /// Returns the rough counts, unless a request's pack raises `k_min` or wants coarser ones.
+    #[must_use]
+    pub fn find_rough(&self, wanted: SupportFloor, k_min: u32) -> Option<&RoughCounts> {
+        let is_allowed = k_min <= LimitKind::KMin.built_in()
+            && wanted.item_min <= self.floor.item_min
+            && wanted.pair_min <= self.floor.pair_min;
+        is_allowed.then_some(&self.rough)
     }
 
     /// Returns the number of users of an item, or 0 below the floor.

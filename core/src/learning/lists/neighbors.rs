@@ -84,6 +84,12 @@ impl ItemNeighbors {
         self.ends.len()
     }
 
+    /// Returns the number of pairs, if each stands in the lists of both its items.
+    #[must_use]
+    pub fn count_pairs(&self) -> usize {
+        self.entries.len().div_ceil(2)
+    }
+
     fn range_of(&self, item: u32) -> Range<usize> {
         let start = (item as usize).checked_sub(1).and_then(|before| self.ends.get(before));
         self.ends.get(item as usize).map_or(0..0, |end| start.copied().unwrap_or_default()..*end)

@@ -5,13 +5,17 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::history::TimedHistory;
+use super::rough::round_count;
 use crate::ids::UnixMillis;
+use crate::policy::LimitKind;
 use crate::time::DAY_MS;
 
 /// Only the users of this time count for a trend.
 const WINDOW_MS: i64 = 3 * DAY_MS;
 /// The parts of an event's weight, each with its half-life in days. Few events still count through the slow part.
 const FADING_PARTS: [(f32, f32); 2] = [(0.8, 0.125), (0.2, 1.0)];
+/// The same fading in steps, for rough counts: the age in days below which an event has a weight.
+const ROUGH_STEPS: [(f32, f32); 4] = [(0.125, 0.38), (0.375, 0.23), (1.0, 0.105), (3.0, 0.055)];
 /// The mean weight of an event whose hour is not known, on its own day.
 const DAY_WEIGHT: f32 = 0.4;
 /// The most items that count as new.
@@ -26,7 +30,7 @@ pub struct ItemTrend {
     pub item: u32,
     /// The number of users of the last three days. It is 0 below the floor, and so are the next two fields.
     pub users: u32,
-    /// The sum of their faded events.
+    /// The sum of their faded events. Below the built-in `k_min`, it is made of rounded counts.
     pub rate: f32,
     /// The rate as a share of all users that the item ever had, 0 to 1.
     pub liveliness: f32,
@@ -83,10 +87,10 @@ impl ItemTrends {
         self.trends.get(*self.places.get(&item)?)
     }
 
-    /// Returns the items that at least `k_min` users took lately, best first. The best one scores 1.
-    pub fn list_rising(&self, k_min: u32) -> impl Iterator<Item = (u32, f32)> {
+    /// Returns the items that at least `users_min` users took lately, best first. The best one scores 1.
+    pub fn list_rising(&self, users_min: u32) -> impl Iterator<Item = (u32, f32)> {
         let taken = self.trends.iter().take_while(|trend| trend.rate > 0.0);
-        let released = taken.filter(move |trend| trend.users >= k_min);
+        let released = taken.filter(move |trend| trend.users >= users_min);
         let best = released.clone().next().map_or(1.0, |trend| trend.rate);
         released.map(move |trend| (trend.item, trend.rate / best))
     }
@@ -164,36 +168,72 @@ impl EventTimeline {
             |at: UnixMillis| (moment.0.saturating_sub(at.0).max(0)) as f32 / DAY_MS as f32;
         let place_after = |time: UnixMillis| self.events.partition_point(|(at, _)| *at <= time);
         let (start, end) = (place_after(moment.plus_ms(-WINDOW_MS)), place_after(moment));
-        let mut trends: BTreeMap<u32, (ItemTrend, f32)> = BTreeMap::new();
+        let mut sums: BTreeMap<u32, TrendSums> = BTreeMap::new();
         for &(at, item) in self.events.get(start..end).unwrap_or_default() {
-            let (trend, total) = trends.entry(item).or_default();
-            let fade = |(part, half_life): (f32, f32)| part * (-age_days(at) / half_life).exp2();
-            trend.rate += FADING_PARTS.into_iter().map(fade).sum::<f32>();
-            trend.users += 1;
-            *total = self.user_counts.get(item as usize).copied().unwrap_or_default() as f32;
+            let own = sums.entry(item).or_default();
+            own.add_event(age_days(at));
+            own.total = self.user_counts.get(item as usize).copied().unwrap_or_default() as f32;
         }
-        trends.retain(|_, (trend, _)| trend.users >= self.users_min);
+        sums.retain(|_, own| own.users >= self.users_min);
+        sums.values_mut().for_each(|own| own.round_steps(self.users_min));
         let is_recent = |count: &&DailyCount| count.day > moment.plus_ms(-WINDOW_MS);
         for count in daily.iter().filter(is_recent).filter(|count| count.users >= self.users_min) {
-            let (trend, total) = trends.entry(count.item).or_default();
-            trend.rate += DAY_WEIGHT * count.recent * (-age_days(count.day).floor()).exp2();
+            let own = sums.entry(count.item).or_default();
+            let weight = DAY_WEIGHT * (-age_days(count.day).floor()).exp2();
+            let rough_users = round_count(count.users.min(count.recent as u32), self.users_min);
+            own.rate += weight * count.recent;
+            own.rough_rate += weight * rough_users as f32;
             // The linked users may be the same people.
-            (trend.users, *total) = (trend.users.max(count.users), total.max(count.total));
+            (own.users, own.total) = (own.users.max(count.users), own.total.max(count.total));
         }
         let dated = self.dates.get(self.dates.partition_point(|(date, _)| *date > dated_until)..);
         let new = dated.unwrap_or_default().iter().take(NEW_ITEMS_MAX);
-        let mut all = Vec::with_capacity(trends.len());
+        let mut all = Vec::with_capacity(sums.len());
         for &(date, item) in new.take_while(|(date, _)| *date > moment.plus_ms(-NEW_AGE_MAX_MS)) {
-            let (trend, total) = trends.remove(&item).unwrap_or_default();
-            all.push((ItemTrend { item, novelty: 1.0 / (1.0 + age_days(date)), ..trend }, total));
+            let trend = sums.remove(&item).unwrap_or_default().to_trend(item);
+            all.push(ItemTrend { novelty: 1.0 / (1.0 + age_days(date)), ..trend });
         }
-        all.extend(
-            trends.into_iter().map(|(item, (trend, total))| (ItemTrend { item, ..trend }, total)),
-        );
-        let finish = |(trend, total): (ItemTrend, f32)| ItemTrend {
-            liveliness: (trend.rate / total.max(1.0)).min(1.0),
-            ..trend
-        };
-        ItemTrends::new(all.into_iter().map(finish).collect())
+        all.extend(sums.into_iter().map(|(item, own)| own.to_trend(item)));
+        ItemTrends::new(all)
+    }
+}
+
+/// The recent events of one item.
+#[derive(Default)]
+struct TrendSums {
+    users: u32,
+    rate: f32,
+    /// The linked users within each of the [`ROUGH_STEPS`].
+    step_users: [u32; ROUGH_STEPS.len()],
+    rough_rate: f32,
+    /// The number of all users that the item ever had.
+    total: f32,
+}
+
+impl TrendSums {
+    fn add_event(&mut self, age_days: f32) {
+        let fade = |(part, half_life): (f32, f32)| part * (-age_days / half_life).exp2();
+        self.rate += FADING_PARTS.into_iter().map(fade).sum::<f32>();
+        self.users += 1;
+        for (users, (age_max, _)) in self.step_users.iter_mut().zip(ROUGH_STEPS) {
+            *users += u32::from(age_days <= age_max);
+        }
+    }
+
+    fn round_steps(&mut self, support: u32) {
+        let steps = self.step_users.into_iter().zip(ROUGH_STEPS);
+        self.rough_rate =
+            steps.map(|(users, (_, weight))| weight * round_count(users, support) as f32).sum();
+    }
+
+    fn to_trend(&self, item: u32) -> ItemTrend {
+        let is_exact = self.users >= LimitKind::KMin.built_in();
+        ItemTrend {
+            item,
+            users: self.users,
+            rate: if is_exact { self.rate } else { self.rough_rate },
+            liveliness: (self.rate / self.total.max(1.0)).min(1.0),
+            novelty: 0.0,
+        }
     }
 }

@@ -5,7 +5,7 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use bailiwick_client::ApiClient;
-use bailiwick_client::dev::{DevTokenMinter, StaffMember, StateLayout};
+use bailiwick_client::dev::{DevTokenMinter, STAFF_SCOPES, StaffMember, StateLayout};
 use bailiwick_ledger::PublicKey;
 use bailiwick_pages::console::render_staff_choice;
 use bailiwick_pages::{SiteKind, render_problem};
@@ -14,10 +14,6 @@ use http::StatusCode;
 
 use super::keys::enrol_browser_key;
 use crate::dev::DevError;
-
-/// The scopes that open every page of the console.
-const CONSOLE_SCOPES: &str = "policy:read policy:write policy:approve cluster:admin privacy:requests audit:read \
-                              items:write recommend";
 
 /// Builds routes that need no login. The caller keeps other sites away from them.
 pub(in crate::dev) fn build_routes(layout: &StateLayout) -> Router {
@@ -36,7 +32,7 @@ pub(in crate::dev) async fn fetch_console_link(
     layout: &StateLayout,
 ) -> Result<String, DevError> {
     let (router, minter) = (person.find_router(layout)?, DevTokenMinter::open(layout)?);
-    let token = minter.mint_staff_token(person.handle, &router.location, CONSOLE_SCOPES)?;
+    let token = minter.mint_staff_token(person.handle, &router.location, STAFF_SCOPES)?;
     let admin = ApiClient::new(&router.admin_url())?;
     Ok(admin.post("/console/dev/links", &token).await?)
 }

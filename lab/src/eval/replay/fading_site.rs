@@ -7,18 +7,31 @@ use bailiwick_proto::v1;
 use super::history::{ReplayEvent, ReplayHistory};
 
 const DAYS: i64 = 24;
-const ARTICLES_PER_DAY: i64 = 30;
 const LIFE_MS: i64 = 3 * DAY_MS;
 const HALF_LIFE_MS: f64 = 0.5 * DAY_MS as f64;
 const TOPICS: usize = 8;
-const READERS: usize = 3000;
-const VISITS_PER_DAY: i64 = 800;
 /// The chance that a visit goes on after an article, and that the reader then follows the article's link.
 const STAY_CHANCE: f64 = 0.72;
 const LINK_CHANCE: f64 = 0.25;
 /// The factors by which a reader prefers their own two topics, and the topic of the article before.
 const OWN_TOPIC_FACTOR: f64 = 4.0;
 const SAME_TOPIC_FACTOR: f64 = 2.0;
+
+/// The size of a site.
+#[derive(Clone, Copy)]
+pub(super) struct SiteSize {
+    articles_per_day: i64,
+    readers: usize,
+    visits_per_day: i64,
+}
+
+impl SiteSize {
+    /// About 2,800 views a day.
+    pub(super) const USUAL: Self =
+        Self { articles_per_day: 30, readers: 3000, visits_per_day: 800 };
+    /// About 250 views a day. Few articles have `k_min` readers while they are current.
+    pub(super) const SMALL: Self = Self { articles_per_day: 20, readers: 400, visits_per_day: 70 };
+}
 
 struct Article {
     published: i64,
@@ -28,25 +41,26 @@ struct Article {
     link: Option<usize>,
 }
 
-pub(super) fn make_history(seed: u64) -> ReplayHistory {
+pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
+    let SiteSize { articles_per_day, readers, visits_per_day } = size;
     let mut rng = SplitMix64::new(seed);
     let mut articles: Vec<Article> = Vec::new();
-    for number in 0..DAYS * ARTICLES_PER_DAY {
+    for number in 0..DAYS * articles_per_day {
         let topic = rng.next_index(TOPICS);
         let link = articles.iter().rposition(|earlier| earlier.topic == topic);
         let appeal = (3.0 * rng.next_f64()).exp();
         articles.push(Article {
-            published: number * DAY_MS / ARTICLES_PER_DAY,
+            published: number * DAY_MS / articles_per_day,
             topic,
             appeal,
             link,
         });
     }
     let tastes: Vec<[usize; 2]> =
-        (0..READERS).map(|_| [0; 2].map(|_| rng.next_index(TOPICS))).collect();
-    let (mut read, mut events) = (vec![Vec::new(); READERS], Vec::new());
-    for visit in 0..DAYS * VISITS_PER_DAY {
-        let (reader, mut at) = (rng.next_index(READERS), visit * DAY_MS / VISITS_PER_DAY);
+        (0..readers).map(|_| [0; 2].map(|_| rng.next_index(TOPICS))).collect();
+    let (mut read, mut events) = (vec![Vec::new(); readers], Vec::new());
+    for visit in 0..DAYS * visits_per_day {
+        let (reader, mut at) = (rng.next_index(readers), visit * DAY_MS / visits_per_day);
         let Some((read, taste)) = read.get_mut(reader).zip(tastes.get(reader)) else { continue };
         let mut before = None;
         while let Some(article) = choose_article(&articles, (taste, read), before, at, &mut rng) {
@@ -64,7 +78,7 @@ pub(super) fn make_history(seed: u64) -> ReplayHistory {
     };
     ReplayHistory {
         items: articles.iter().map(describe).collect(),
-        user_count: READERS,
+        user_count: readers,
         events,
         time_scale: 1.0,
     }

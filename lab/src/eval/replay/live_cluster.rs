@@ -103,6 +103,9 @@ impl<'a> LiveCluster<'a> {
         self.send_all().await?;
         match learning::run(&self.operator()?, &self.training, |_| ()).await {
             Ok(status) if status.waiting.is_some() => Ok("a new model was worse, and waits".into()),
+            Ok(status) if status.run.as_ref().is_some_and(|run| run.lacks_people) => {
+                Ok("no new model, only lists".into())
+            }
             Ok(_) => Ok("a new model is served".into()),
             Err(LearnError::RunFailed(why)) => Ok(format!("no new model: {why}")),
             Err(error) => Err(error.into()),

@@ -16,6 +16,7 @@ use std::path::Path;
 use bailiwick_core::time::DAY_MS;
 
 use self::baselines::LiveBaselines;
+use self::fading_site::SiteSize;
 use self::history::{ReplayEvent, ReplayHistory};
 use self::live_cluster::LiveCluster;
 use self::report::ReplayTally;
@@ -49,7 +50,8 @@ pub fn replay_history(
     mut say: impl FnMut(&str),
 ) -> Result<ReplayReport, EvalError> {
     let history = match file.to_str() {
-        Some("fading") => fading_site::make_history(args.seed),
+        Some("fading") => fading_site::make_history(SiteSize::USUAL, args.seed),
+        Some("small") => fading_site::make_history(SiteSize::SMALL, args.seed),
         _ => ReplayHistory::read(file, args.items.as_deref(), &mut say)?,
     };
     let history = history.ending_at(jiff::Timestamp::now().as_millisecond() - 60_000)?;

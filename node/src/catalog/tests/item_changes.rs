@@ -44,7 +44,7 @@ fn a_product_is_on_sale_while_one_size_is() {
 }
 
 #[test]
-fn a_product_has_each_size_of_its_skus_and_their_lowest_price() {
+fn a_size_has_the_price_of_its_own_sku() {
     let mut replica = shop();
     for (sku, size, price) in [("shirt-S", 42, "19.90"), ("shirt-M", 43, "24.90")] {
         replica.patch_item(json!({"item": sku, "attributes": {"size": size, "price": price}}));
@@ -54,8 +54,14 @@ fn a_product_has_each_size_of_its_skus_and_their_lowest_price() {
         range: Some([19.0, 20.0]),
         ..Default::default()
     };
-    let conditions = vec![AttributeCondition::from_any("size", vec!["43".into()]), cheap];
-    assert_eq!(replica.catalog.view().find_passing(AttributeFilter { conditions }).count(), 1);
+    for (size, count) in [("42", 1), ("43", 0)] {
+        let conditions =
+            vec![AttributeCondition::from_any("size", vec![size.into()]), cheap.clone()];
+        assert_eq!(
+            replica.catalog.view().find_passing(AttributeFilter { conditions }).count(),
+            count
+        );
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
 use super::counts::DomainCounts;
+use super::rough::{build_rough, number_kinds};
 use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
 use crate::models::ServedLists;
 use crate::recommend::BlendLesson;
@@ -32,7 +33,7 @@ pub(super) struct ListsDraft {
 
 /// All that a build has read.
 struct ListSources {
-    items: Vec<DatedItem>,
+    items: Vec<ListedItem>,
     blends: Blends,
     numbering: Arc<ItemNumbering>,
     users: Vec<UserHistory>,
@@ -40,8 +41,14 @@ struct ListSources {
     popularity: Vec<Arc<ItemPopularity>>,
 }
 
-/// An item with its date, if it has one.
-type DatedItem = (ItemId, Option<UnixMillis>);
+/// An item of the catalog.
+pub(super) struct ListedItem {
+    pub(super) id: ItemId,
+    date: Option<UnixMillis>,
+    /// The hash of its kind.
+    pub(super) kind: Option<u64>,
+    pub(super) is_sensitive: bool,
+}
 
 impl FederatedLearning {
     /// Reads the counters of each group.
@@ -72,8 +79,7 @@ impl FederatedLearning {
     ) -> Result<ListsDraft, Failure> {
         let read_catalog = |learning: &Self| {
             let (items, blends) = learning.read_catalog();
-            let numbering =
-                ItemNumbering::new(items.iter().map(|(item, ..)| item.clone()).collect());
+            let numbering = ItemNumbering::new(items.iter().map(|item| item.id.clone()).collect());
             Ok((items, blends, Arc::new(numbering)))
         };
         let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
@@ -91,7 +97,8 @@ impl FederatedLearning {
     ) -> Result<ListsDraft, Failure> {
         let ListSources { items, blends, numbering, users, counts, popularity } = sources;
         let (floor, now) = (limits.support_floor(), UnixMillis(stamp.built_ms));
-        let counts = DomainCounts::from_groups(&counts, &numbering);
+        let kinds = number_kinds(&items);
+        let counts = DomainCounts::from_groups(&counts, &numbering, &kinds);
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let lists = DomainLists::build(
             numbering.len(),
@@ -99,9 +106,10 @@ impl FederatedLearning {
             &count_orders(&counts, &users, &histories),
             floor,
         );
-        let lists = lists.map_err(TrainingDataError::from)?;
+        let rough = build_rough((&items, &numbering), &kinds, &counts, &users, floor);
+        let lists = DomainLists { rough, ..lists.map_err(TrainingDataError::from)? };
         let dates = Vec::from_iter(
-            items.iter().filter_map(|(item, date)| date.zip(numbering.number_of(item))),
+            items.iter().filter_map(|item| item.date.zip(numbering.number_of(&item.id))),
         );
         let timeline =
             EventTimeline::new(numbering.len(), &histories, dates.clone(), floor.item_min);
@@ -129,12 +137,15 @@ impl FederatedLearning {
 
     /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
     /// the catalog's first ones dates an item.
-    fn read_catalog(&self) -> (Vec<DatedItem>, Blends) {
+    fn read_catalog(&self) -> (Vec<ListedItem>, Blends) {
         let catalog = self.catalog.view();
-        let items = catalog.newest_rows().filter_map(|row| catalog.metadata(row));
+        let items = catalog.newest_rows().filter_map(|row| Some((row, catalog.metadata(row)?)));
         let filled_at = catalog.filled_at();
-        let items = items.map(|item| {
-            (item.id.clone(), item.published.or(item.added.filter(|at| *at > filled_at)))
+        let items = items.map(|(row, item)| ListedItem {
+            id: item.id.clone(),
+            date: item.published.or(item.added.filter(|at| *at > filled_at)),
+            kind: catalog.name_kind(row),
+            is_sensitive: item.is_sensitive,
         });
         (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::learning::{DailyCount, OrderCounts, OrderPair};
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::learning::{DailyCount, OrderCounts, OrderPair, count_proven_users};
 
 use crate::learning::ItemNumbering;
 use crate::users::read::{GroupCount, GroupCounts};
@@ -10,41 +11,109 @@ use crate::users::read::{GroupCount, GroupCounts};
 /// The counts of a whole domain.
 pub(super) struct DomainCounts {
     pub(super) orders: OrderCounts,
+    /// The weight of each item's events.
+    pub(super) item_weights: Vec<f32>,
+    /// The aggregate orders by kind.
+    pub(super) kind_orders: OrderCounts,
     /// The items with aggregate events.
     pub(super) daily: Vec<DailyCount>,
 }
 
+/// The sum of one counter over all groups.
+#[derive(Clone, Copy, Default)]
+struct CounterSum {
+    users: u32,
+    linked_users: u32,
+    unlinked_users: u32,
+    joint_users: u32,
+    weight: f32,
+}
+
+impl CounterSum {
+    fn add_count(&mut self, count: &GroupCount) {
+        self.users += count.users;
+        self.linked_users += count.linked_users;
+        self.unlinked_users += count.unlinked_users;
+        self.joint_users += count.joint_users;
+        self.weight += count.weight;
+    }
+
+    fn count_users(&self) -> u32 {
+        self.users.max(count_proven_users(self.linked_users, self.unlinked_users, self.joint_users))
+    }
+}
+
+/// The counters of single items or kinds, and of their pairs, by their numbers.
+struct CounterSums {
+    singles: Vec<CounterSum>,
+    pairs: BTreeMap<[u32; 2], CounterSum>,
+}
+
+impl CounterSums {
+    fn new(count: usize) -> Self {
+        Self { singles: vec![CounterSum::default(); count], pairs: BTreeMap::new() }
+    }
+
+    /// Adds the counter of one thing or of two, unless the catalog lacks one.
+    fn add_count(&mut self, numbers: impl Iterator<Item = Option<u32>>, count: &GroupCount) {
+        let sum = match numbers.collect::<Option<Vec<_>>>().as_deref() {
+            Some(&[one]) => self.singles.get_mut(one as usize),
+            Some(&[one, other]) => {
+                Some(self.pairs.entry([one.min(other), one.max(other)]).or_default())
+            }
+            _ => None,
+        };
+        sum.into_iter().for_each(|sum| sum.add_count(count));
+    }
+
+    fn to_orders(&self) -> OrderCounts {
+        let to_pair = |(items, sum): (&[u32; 2], &CounterSum)| OrderPair {
+            items: *items,
+            users: sum.users,
+            orders: (sum.weight.round() as u32).max(sum.users.min(1)),
+            joint_users: sum.joint_users,
+        };
+        OrderCounts {
+            pairs: self.pairs.iter().map(to_pair).collect(),
+            item_users: self.singles.iter().map(CounterSum::count_users).collect(),
+        }
+    }
+}
+
 impl DomainCounts {
-    pub(super) fn from_groups(groups: &[GroupCounts], numbering: &ItemNumbering) -> Self {
-        let mut item_users = vec![0_u32; numbering.len()];
-        let (mut daily, mut pairs) = (BTreeMap::new(), BTreeMap::new());
+    /// `kinds` has the number of each kind, by its hash.
+    pub(super) fn from_groups(
+        groups: &[GroupCounts],
+        numbering: &ItemNumbering,
+        kinds: &BTreeMap<u64, u32>,
+    ) -> Self {
+        let (mut by_item, mut by_kind) =
+            (CounterSums::new(numbering.len()), CounterSums::new(kinds.len()));
+        let (number_of, mut daily) = (|item: &ItemId| numbering.number_of(item), BTreeMap::new());
         for (item, count) in groups.iter().flat_map(|group| &group.items) {
-            let Some(item) = numbering.number_of(item) else { continue };
-            item_users.get_mut(item as usize).into_iter().for_each(|users| *users += count.users);
-            if count.recent > 0.0 {
+            by_item.add_count([number_of(item)].into_iter(), count);
+            if let Some(item) = number_of(item).filter(|_| count.recent > 0.0) {
                 let none =
                     DailyCount { item, users: 0, day: count.recent_day, recent: 0.0, total: 0.0 };
                 add_daily(daily.entry(item).or_insert(none), count);
             }
         }
-        for ([one, other], count) in groups.iter().flat_map(|group| &group.pairs) {
-            let Some(items) = numbering.number_of(one).zip(numbering.number_of(other)) else {
-                continue;
-            };
-            let pair = pairs.entry(items).or_insert(OrderPair {
-                items: items.into(),
-                users: 0,
-                orders: 0,
-            });
-            pair.users += count.users;
-            pair.orders += count.weight.round().max(1.0) as u32;
+        for (items, count) in groups.iter().flat_map(|group| &group.pairs) {
+            by_item.add_count(items.iter().map(number_of), count);
+        }
+        for (hashes, count) in groups.iter().flat_map(|group| &group.kinds) {
+            by_kind.add_count(hashes.iter().map(|hash| kinds.get(hash).copied()), count);
         }
         // A best seller with one buyer today does not rise. An event of yesterday counts half.
         daily
             .values_mut()
             .for_each(|count| count.users = count.users.min((2.0 * count.recent) as u32));
-        let orders = OrderCounts { pairs: pairs.into_values().collect(), item_users };
-        Self { orders, daily: daily.into_values().collect() }
+        Self {
+            orders: by_item.to_orders(),
+            item_weights: by_item.singles.iter().map(|sum| sum.weight).collect(),
+            kind_orders: by_kind.to_orders(),
+            daily: daily.into_values().collect(),
+        }
     }
 }
 

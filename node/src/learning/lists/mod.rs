@@ -6,6 +6,7 @@
 
 mod build;
 mod counts;
+mod rough;
 mod transfer;
 
 use std::collections::BTreeMap;

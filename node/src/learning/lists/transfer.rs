@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::learning::{DomainLists, HomeNeighbors, ItemNeighbors, ItemTrend, ItemTrends};
+use bailiwick_core::learning::{
+    DomainLists, HomeNeighbors, ItemNeighbors, ItemTrend, ItemTrends, RoughCounts,
+};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::{Blend, Blends};
@@ -24,6 +26,7 @@ const OVERLAP_MS_MAX: i64 = 30_000;
 
 /// The version of the lists and of the meaning of their weights.
 const FORMAT: u32 = 1;
+const NO_KIND: u32 = u32::MAX;
 const CHUNK_BYTES: usize = 1 << 20;
 /// The time after which a silent peer is given up.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -118,7 +121,8 @@ impl FederatedLearning {
 }
 
 fn lists_to_proto(served: &ServedLists) -> SharedLists {
-    let DomainLists { floor, user_counts, taste, next, adjacent, orders } = &served.lists;
+    let DomainLists { floor, user_counts, taste, next, adjacent, orders, rough } = &served.lists;
+    let (rough_users, kinds, kind_pairs) = rough.to_parts();
     let to_trend = |&ItemTrend { item, users, rate, liveliness, novelty }| SharedTrend {
         item,
         users,
@@ -138,6 +142,9 @@ fn lists_to_proto(served: &ServedLists) -> SharedLists {
         next: next.to_bytes(),
         adjacent: adjacent.to_bytes(),
         orders: orders.to_bytes(),
+        rough_users: rough_users.into(),
+        kinds: kinds.iter().map(|kind| kind.unwrap_or(NO_KIND)).collect(),
+        kind_pairs: kind_pairs.to_bytes(),
         trends: served.trends.as_slice().iter().map(to_trend).collect(),
         blends: served
             .blends
@@ -159,6 +166,7 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
     let to_blend =
         |SharedBlend { weights, stale }| Some(Blend { weights: weights.try_into().ok()?, stale });
     let items = shared.items.into_iter().map(|item| item.parse().ok());
+    let kinds = shared.kinds.into_iter().map(|kind| (kind != NO_KIND).then_some(kind));
     let blends: Vec<Blend> = shared.blends.into_iter().map(to_blend).collect::<Option<_>>()?;
     Some(ServedLists {
         numbering: Arc::new(ItemNumbering::new(items.collect::<Option<_>>()?)),
@@ -175,6 +183,11 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
             next: read(&shared.next)?,
             adjacent: read(&shared.adjacent)?,
             orders: read(&shared.orders)?,
+            rough: RoughCounts::from_parts(
+                shared.rough_users,
+                kinds.collect(),
+                read(&shared.kind_pairs)?,
+            ),
         },
         trends: ItemTrends::new(shared.trends.into_iter().map(to_trend).collect()),
         blends: Blends(blends.try_into().ok()?),

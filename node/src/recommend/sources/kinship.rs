@@ -2,13 +2,15 @@
 //! with it.
 //!
 //! Few pairs of single items pass the floor. But the pairs of all tents together show that a tent needs a sleeping bag,
-//! so any sleeping bag completes a tent that nobody has bought yet.
+//! so any sleeping bag completes a tent that nobody has bought yet. Where kinds are not counted, or may not be read, the
+//! pairs of single tents stand in for them.
 
 use bailiwick_core::learning::{ItemKinds, NeighborScores};
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
 use bailiwick_proto::validate::RowKind;
 
+use super::complements::CountedComplements;
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;
 use crate::recommend::evidence::Evidence;
@@ -33,6 +35,7 @@ pub(in crate::recommend) struct RowKinship<'a> {
     evidence: &'a Evidence<'a>,
     row_kind: RowKind,
     own: ItemKinds<'a>,
+    counted: Option<CountedComplements<'a>>,
     complements: ItemKinds<'a>,
     /// The scores of the items that people buy with the seeds, by the numbers of the lists.
     bought_with: Option<NeighborScores>,
@@ -46,7 +49,13 @@ impl<'a> RowKinship<'a> {
     ) -> Self {
         let texts = evidence.catalog.texts();
         let (own, complements) = (texts.find_kinds(seeds.weighted_rows()), texts.find_kinds([]));
-        let mut kinship = Self { evidence, row_kind, own, complements, bought_with: None };
+        let counted = (row_kind != RowKind::Similar)
+            .then(|| CountedComplements::from_seeds(evidence, seeds))
+            .flatten();
+        let mut kinship = Self { evidence, row_kind, own, counted, complements, bought_with: None };
+        if kinship.counted.is_some() {
+            return kinship;
+        }
         let Some(served) = evidence.lists else { return kinship };
         let users_min = served.lists.pair_users_min(evidence.floor);
         let has_orders = |row| {
@@ -99,6 +108,7 @@ impl<'a> RowKinship<'a> {
 pub(in crate::recommend) struct KindSource<'a> {
     name: &'static str,
     kinds: &'a ItemKinds<'a>,
+    counted: Option<&'a CountedComplements<'a>>,
     passing: Option<&'a PassingRows>,
 }
 
@@ -110,10 +120,11 @@ impl<'a> KindSource<'a> {
         kinship: &'a RowKinship<'a>,
         passing: Option<&'a PassingRows>,
     ) -> Self {
-        match kinship.row_kind {
-            RowKind::Similar => Self { name: Self::SAME, kinds: &kinship.own, passing },
-            _ => Self { name: Self::COMPLETING, kinds: &kinship.complements, passing },
-        }
+        let (name, kinds) = match kinship.row_kind {
+            RowKind::Similar => (Self::SAME, &kinship.own),
+            _ => (Self::COMPLETING, &kinship.complements),
+        };
+        Self { name, kinds, counted: kinship.counted.as_ref(), passing }
     }
 }
 
@@ -127,6 +138,13 @@ impl CandidateSource for KindSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+        let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
+        if let Some(counted) = self.counted {
+            let best = counted.top_rows(wanted, |row| may_pass(row) && filter.allows(row));
+            let mut found = score_rows(self, best.into_iter())?;
+            found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
+            return Ok(found);
+        }
         if let Some(few) = self.passing.filter(|rows| rows.count() <= SCORED_ROWS_MAX) {
             let mut found = score_rows(self, few.iter())?;
             found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
@@ -136,13 +154,16 @@ impl CandidateSource for KindSource<'_> {
                 .take(wanted)
                 .collect());
         }
-        let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
         let best = self.kinds.top_items(wanted, may_pass, |row| filter.allows(row));
         score_rows(self, best.into_iter().map(|(row, _)| row))
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
-        to_source_score(self.name, Some(Signal::Context), self.kinds.kinship(row))
+        let score = match self.counted {
+            Some(counted) => counted.score(row)?,
+            None => self.kinds.kinship(row),
+        };
+        to_source_score(self.name, Some(Signal::Context), score)
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {

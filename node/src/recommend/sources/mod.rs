@@ -3,6 +3,7 @@
 
 mod again;
 mod boosts;
+mod complements;
 mod following;
 mod kinship;
 mod query;
@@ -97,7 +98,7 @@ fn is_in_category(catalog: &CatalogView<'_>, row: RowId, category: &str) -> bool
     catalog.metadata(row).is_some_and(|item| item.category.iter().any(|c| c == category))
 }
 
-/// The released popularity of the domain. Each count covers at least `k_min` users.
+/// The released popularity of the domain. A count of fewer than `k_min` users is rounded.
 pub(super) struct PopularSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) ranked: &'a [(ItemId, f64)],

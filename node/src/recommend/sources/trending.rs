@@ -48,8 +48,19 @@ impl CandidateSource for TrendSource<'_> {
         else {
             return Ok(Vec::new());
         };
+        let has_rough = self.evidence.rough_counts().is_some();
+        let users_min = if has_rough { self.evidence.floor.item_min.min(k_min) } else { k_min };
+        // A sensitive item has no rough count.
+        let is_released = |(item, _): &(u32, f32)| {
+            trends.find(*item).is_some_and(|trend| trend.users >= k_min)
+                || lists
+                    .number_to_row(*item)
+                    .is_some_and(|row| !self.evidence.catalog.is_sensitive(row))
+        };
         let (ranked, signal): (Box<dyn Iterator<Item = (u32, f32)>>, _) = match self.name {
-            Self::RISING => (Box::new(trends.list_rising(k_min)), Signal::Aggregate),
+            Self::RISING => {
+                (Box::new(trends.list_rising(users_min).filter(is_released)), Signal::Aggregate)
+            }
             _ => (Box::new(trends.list_new()), Signal::Catalog),
         };
         let to_candidate = |(item, score): (u32, f32)| {

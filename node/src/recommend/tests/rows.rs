@@ -22,7 +22,11 @@ fn cafe(mut definition: Value) -> CatalogReplica {
     ];
     replica.put_items(dishes.map(from_json).into_iter().chain((0..30).map(item)));
     definition["name"] = "menu".into();
-    let row = NamedRowRow { format: FORMAT, definition: Some(from_json(definition)) };
+    let row = NamedRowRow {
+        format: FORMAT,
+        definition: Some(from_json(definition)),
+        changed_index: None,
+    };
     assert_eq!(replica.apply(Change::PutNamedRow(row)).changed, 1);
     replica
 }
@@ -175,7 +179,6 @@ fn a_fault_that_only_the_catalog_shows_is_named() {
     for (asked, words) in [
         (json!({"row": "simlar"}), "allowed: for_you, similar"),
         (json!({"row": "together"}), "needs context.item"),
-        (json!({"filter": {"attributes": {"prize": {"max": 5}}}}), "price"),
     ] {
         let query = validate::validate_recommend_request(from_json(asked)).unwrap();
         let error = check_against_catalog(&query, &cafe.catalog.view()).unwrap_err().message;
@@ -188,6 +191,88 @@ fn a_fault_that_only_the_catalog_shows_is_named() {
         json!({"filter": {"attributes": {"price": {"max": 9}}}}),
     );
     assert!(items.len() == 1 && has(&items, "soup") && notices == ["not_a_number"], "{notices:?}");
+}
+
+#[test]
+fn selling_out_breaks_no_filter() {
+    let cafe = plain_cafe();
+    for (condition, count) in [(json!({"not": ["yes"]}), 20), (json!({"any": ["yes"]}), 0)] {
+        let asked = json!({"filter": {"attributes": {"clearance": condition}}});
+        let query = validate::validate_recommend_request(from_json(asked.clone())).unwrap();
+        check_against_catalog(&query, &cafe.catalog.view()).unwrap();
+        let (items, notices) = ask_as(agreeing(), &cafe, &liked(&[]), asked);
+        assert!(items.len() == count && notices == ["unknown_attribute"], "{notices:?}");
+    }
+}
+
+#[test]
+fn one_sku_meets_all_conditions_before_and_after_a_change() {
+    let rug = |large_price: u32| {
+        let sku = |size, price| json!({"attributes": {"size": size, "price": price}});
+        let details =
+            json!({"rug-s": sku("S", 100), "rug-m": sku("M", 200), "rug-l": sku("L", large_price)});
+        from_json(
+            json!({"item": "rug", "skus": ["rug-s", "rug-m", "rug-l"], "sku_details": details}),
+        )
+    };
+    let mut cafe = plain_cafe();
+    for (large_price, expected) in
+        [(300, [true, false, false, true]), (140, [true, true, true, true])]
+    {
+        cafe.put_items([rug(large_price)]);
+        let found = [
+            json!({"price": {"min": 150, "max": 250}}),
+            json!({"price": {"min": 110, "max": 190}}),
+            json!({"price": {"max": 150}, "size": {"any": ["L"]}}),
+            json!({"size": {"all": ["S", "L"]}}),
+        ]
+        .map(|it| has(&ask(&cafe, &liked(&[]), json!({"filter": {"attributes": it}})), "rug"));
+        assert_eq!(found, expected, "{large_price}");
+    }
+}
+
+#[test]
+fn a_title_with_a_separate_accent_is_found() {
+    let mut cafe = plain_cafe();
+    cafe.put_items([from_json(json!({"item": "jar", "title": "Cre\u{300}me jar"}))]);
+    assert_eq!(ask(&cafe, &liked(&[]), json!({"context": {"query": "crème"}}))[0], "jar:query");
+}
+
+#[test]
+fn a_pin_keeps_its_place_through_the_pages_and_ends_a_shorter_list() {
+    for (position, expected) in [(10, 9), (500, 33)] {
+        let cafe = cafe(json!({"kind": "new", "pins": [{"item": "cake", "position": position}]}));
+        let (catalog, decision, location) =
+            (cafe.catalog.view(), decided(agreeing()), "US".parse().unwrap());
+        let query =
+            validate::validate_recommend_request(from_json(json!({"row": "menu", "limit": 4})));
+        let (query, history) = (query.unwrap(), liked(&[]));
+        let (mut shown, mut all, mut has_more) = (ShownItems::default(), Vec::new(), true);
+        while has_more {
+            let request = request(&decision, &query, &location, &history, &[], 0);
+            let ranking =
+                recommend_items(&RecommendationInput { shown: &shown, ..request }, &catalog);
+            all.extend(list_ids(&catalog, &ranking));
+            shown = shown
+                .with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
+            has_more = ranking.has_more;
+        }
+        assert_eq!((all.len(), all.iter().position(|item| item == "cake")), (34, Some(expected)));
+    }
+}
+
+#[test]
+fn a_pin_can_belong_to_one_product_and_an_unfilled_row_has_nothing_else() {
+    let pins = json!([{"item": "cake", "with": ["soup"]}, {"item": "eggs", "with": ["toast"]}]);
+    let cafe = cafe(json!({"kind": "together", "fill": false, "pins": pins}));
+    let beside = |item| {
+        ask_as(agreeing(), &cafe, &liked(&[]), json!({"row": "menu", "context": {"item": item}}))
+    };
+    assert_eq!([beside("soup-large").0, beside("toast").0], [["cake:pinned"], ["eggs:pinned"]]);
+    assert_eq!(beside("eggs"), (vec![], vec!["too_few_users".to_owned()]));
+    let filled = json!({"row": "menu", "context": {"item": "toast"}, "fill": true});
+    let items = ask(&cafe, &liked(&[]), filled);
+    assert_eq!((items.len(), items[0].as_str()), (20, "eggs:pinned"));
 }
 
 /// The second node has other row numbers and a model.

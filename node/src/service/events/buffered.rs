@@ -111,6 +111,7 @@ impl EventService {
             facts: batch.request_facts,
             asked_at: batch.asked_at,
             issued_by: batch.issued_by,
+            linked_from: None,
             timeout: self.context.time_limits.events_timeout,
         };
         let (Ok(facts), Ok(())) =
@@ -122,7 +123,7 @@ impl EventService {
             return Ok(DeliveryOutcome::Undecided);
         };
         let decision = decide_with(&law, &facts);
-        Ok(match self.store_as_decided(&pending, &decision).await.map(|stored| stored.total()) {
+        Ok(match self.store_once(&pending, &decision).await.map(|stored| stored.total()) {
             Ok((_, 0)) => DeliveryOutcome::Dropped,
             Ok(_) => DeliveryOutcome::Delivered,
             // The events themselves are invalid, so a retry can't help. Waiting would only delay the other events.

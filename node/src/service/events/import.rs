@@ -18,19 +18,20 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
-use bailiwick_proto::validate::{self, CheckedEvent};
+use bailiwick_proto::validate::{self, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tonic::{Request, Response, Streaming};
 
+use super::orders::OrderLines;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::control::ControlState;
 use crate::service::grpc::{RpcResult, collect_stream};
 use crate::service::user::access::LocalUser;
 use crate::users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, EventKind, KnownUser, StoredRequestFacts,
-    UserAnswer as _, UserClaim,
+    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ConsentState, EventKind, KnownUser,
+    StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
 };
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
@@ -50,7 +51,10 @@ struct UserRows {
     /// The home, the age and the consent that the rows state together.
     stated: KnownUser,
     /// The events, each with its line.
-    events: Vec<(u32, CheckedEvent)>,
+    events: Vec<(u32, UserEvent)>,
+    /// True if an event has no time. It may then be from before an erasure.
+    lacks_times: bool,
+    currencies: OrderCurrencies,
 }
 
 #[tonic::async_trait]
@@ -64,20 +68,29 @@ impl Imports for ImportService {
         let rows = collect_stream(stream, "events", limits::EVENTS_MAX).await?;
         let mut report = ImportEventsResponse::default();
         let token = caller.require_token()?;
-        let users = self.group_by_user(token, rows, &mut report);
         self.events.users.shards.list_confirmed(COMMAND_TIMEOUT).await?;
-        let imports: Vec<_> = users
-            .into_iter()
-            .map(|(subject, rows)| self.import_user(token, subject, rows))
-            .collect();
-        let mut parts = futures::stream::iter(imports).buffer_unordered(CONCURRENT_USERS);
+        let now = self.events.clock_monitor.now()?;
+        let users = self.group_by_user(token, rows, now, &mut report);
+        let events =
+            users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
+        let orders = self.events.read_orders(&Vec::from_iter(events)).await?;
+        let imports = users.into_iter().zip(orders);
+        let imports =
+            imports.map(|((subject, rows), lines)| self.import_user(token, subject, rows, lines));
+        let mut parts =
+            futures::stream::iter(Vec::from_iter(imports)).buffer_unordered(CONCURRENT_USERS);
+        // The rows of some users may be stored before a failure.
+        let uncertain = |failure| Failure { kind: ErrorKind::Uncertain, ..failure };
+        let (mut lines, mut buyers) = (Vec::new(), BuyerCensus::default());
         while let Some(part) = parts.next().await {
-            // The rows of other users may be stored by now.
-            report.add_part(
-                part.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?,
-                |line| line,
-            );
+            let (part, stored) = part.map_err(uncertain)?;
+            report.add_part(part, |line| line);
+            buyers.add_user(&stored.linked_purchases, &stored.counted_purchases);
+            lines.extend(stored.lines);
         }
+        // In the order of their hashes, the lines don't show which belong to one user.
+        lines.sort_by(|a, b| a.hash.cmp(&b.hash));
+        self.events.mark_orders(&lines, &buyers.into_joint_buyers()).await.map_err(uncertain)?;
         Ok(Response::new(report))
     }
 
@@ -113,11 +126,12 @@ impl ImportService {
         &self,
         token: &VerifiedToken,
         rows: Vec<v1::ImportedEvent>,
+        now: UnixMillis,
         report: &mut ImportEventsResponse,
     ) -> BTreeMap<Subject, UserRows> {
         let mut users = BTreeMap::new();
         for (line, row) in (1..).zip(rows) {
-            if let Err(failure) = self.add_row(token, (line, row), &mut users) {
+            if let Err(failure) = self.add_row(token, (line, row), now, &mut users) {
                 report.leave_out(&failure.message, 1, [line]);
             }
         }
@@ -128,6 +142,7 @@ impl ImportService {
         &self,
         token: &VerifiedToken,
         (line, row): (u32, v1::ImportedEvent),
+        now: UnixMillis,
         users: &mut BTreeMap<Subject, UserRows>,
     ) -> Result<(), Failure> {
         let row = validate::validate_import_row(row)?;
@@ -149,7 +164,9 @@ impl ImportService {
         };
         let rows = users.entry(row.person).or_default();
         rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.consent))?;
-        rows.events.push((line, row.event));
+        rows.currencies.check_event("", &row.event)?;
+        rows.lacks_times |= row.event.at.is_none();
+        rows.events.push((line, self.events.to_user_event(row.event, now)));
         Ok(())
     }
 
@@ -195,20 +212,21 @@ impl ImportService {
         token: &VerifiedToken,
         subject: Subject,
         mut rows: UserRows,
-    ) -> Result<ImportEventsResponse, Failure> {
+        orders: OrderLines,
+    ) -> Result<(ImportEventsResponse, StoredEvents), Failure> {
         let EventService { context, users, clock_monitor, .. } = &*self.events;
         let (mut report, now) = (ImportEventsResponse::default(), clock_monitor.now()?);
         let list_lines = || rows.events.iter().map(|(line, _)| *line).collect();
         let user = match users.locate_subject(token, &subject).await {
             Err(failure) if failure.kind != ErrorKind::Unavailable => {
                 leave_out_all(&failure.message, list_lines(), &mut report);
-                return Ok(report);
+                return Ok((report, StoredEvents::default()));
             }
             found => found?.with_origin(ChangeOrigin::Import),
         };
         let Some((facts, choices)) = self.merge_rows(&user, &rows, &mut report).await? else {
             leave_out_all("the person has a home in another domain", list_lines(), &mut report);
-            return Ok(report);
+            return Ok((report, StoredEvents::default()));
         };
         let law = context.require_law(&facts.home, &facts.location)?;
         let request_facts = facts.to_request_facts(&choices);
@@ -229,29 +247,48 @@ impl ImportService {
             let lines = undos.map(|(line, _)| line).collect();
             leave_out_all("an undo needs `cluster finalize-upgrade` first", lines, &mut report);
         }
-        let days = law.policy.limits.get(LimitKind::EventsDays);
-        let (lines, events) = drop_expired(rows.events, days, now, &mut report);
-        // An event without a time may be from before an erasure.
-        let asked_at =
-            if events.iter().all(|event| event.at.is_some()) { now } else { BEFORE_ANY_CHOICE };
-        let events = self.events.to_user_events(events, now);
-        let (issued_by, timeout) = (None, COMMAND_TIMEOUT);
-        let pending = PendingEvents { key, shard, events, facts, asked_at, issued_by, timeout };
+        let days = i64::from(law.policy.limits.get(LimitKind::EventsDays));
+        let (lines, events): (Vec<_>, _) = rows.events.into_iter().unzip();
+        let pending = PendingEvents {
+            key,
+            shard,
+            events,
+            facts,
+            asked_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
+            issued_by: None,
+            linked_from: Some(now.plus_ms(-days * DAY_MS)),
+            timeout: COMMAND_TIMEOUT,
+        };
+        let stored = self.store_rows(&pending, &decision, (lines, &orders), &mut report).await?;
+        Ok((report, stored))
+    }
+
+    /// Stores the events of one user, and tells in the report what became of their `lines`.
+    async fn store_rows(
+        &self,
+        pending: &PendingEvents,
+        decision: &Decision,
+        (lines, orders): (Vec<u32>, &OrderLines),
+        report: &mut ImportEventsResponse,
+    ) -> Result<StoredEvents, Failure> {
         pending.check_kinds()?;
-        match self.events.store_as_decided(&pending, &decision).await {
-            Ok(stored) => report_outcome(&stored, &decision, &lines, &mut report),
+        match self.events.store_as_decided(pending, decision, orders).await {
+            Ok(stored) => {
+                report_outcome(&stored, decision, &lines, report);
+                Ok(stored)
+            }
             Err(RecordError::Failed(failure))
                 if matches!(failure.kind, ErrorKind::Invalid | ErrorKind::Refused) =>
             {
-                leave_out_all(&failure.message, lines, &mut report);
+                leave_out_all(&failure.message, lines, report);
+                Ok(StoredEvents::default())
             }
-            Err(RecordError::Failed(failure)) => return Err(failure),
+            Err(RecordError::Failed(failure)) => Err(failure),
             Err(RecordError::NoQuorum) => {
                 let words = "a group of users has no quorum; check its nodes and their disks";
-                return Err(Failure::new(ErrorKind::Uncertain, words));
+                Err(Failure::new(ErrorKind::Uncertain, words))
             }
         }
-        Ok(report)
     }
 }
 
@@ -280,21 +317,4 @@ fn report_outcome(
 
 fn leave_out_all(reason: &str, lines: Vec<u32>, report: &mut ImportEventsResponse) {
     report.leave_out(reason, u32::try_from(lines.len()).unwrap_or(u32::MAX), lines);
-}
-
-/// Reports the events that are older than the law keeps them, and returns the others. Instructions don't expire.
-fn drop_expired(
-    events: Vec<(u32, CheckedEvent)>,
-    days: u32,
-    now: UnixMillis,
-    report: &mut ImportEventsResponse,
-) -> (Vec<u32>, Vec<CheckedEvent>) {
-    let oldest = now.plus_ms(-i64::from(days) * DAY_MS);
-    let is_kept = |(_, event): &(u32, CheckedEvent)| {
-        event.kind.is_instruction() || event.at.is_none_or(|at| at >= oldest)
-    };
-    let (kept, expired): (Vec<_>, Vec<_>) = events.into_iter().partition(is_kept);
-    let reason = format!("older than the {days} days for which the law keeps events");
-    leave_out_all(&reason, expired.iter().map(|(line, _)| *line).collect(), report);
-    kept.into_iter().unzip()
 }

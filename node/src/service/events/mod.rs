@@ -9,6 +9,9 @@
 mod buffered;
 mod from_abroad;
 mod import;
+mod orders;
+mod revenue;
+mod sorting;
 mod store;
 mod tallies;
 mod visitor_instructions;
@@ -60,6 +63,8 @@ struct PendingEvents {
     asked_at: UnixMillis,
     /// The time by which their token was issued, if it says so.
     issued_by: Option<UnixMillis>,
+    /// The time before which an event is too old to be linked. Only an import has one.
+    linked_from: Option<UnixMillis>,
     /// The time in which the group must take each command.
     timeout: Duration,
 }
@@ -164,10 +169,11 @@ impl EventService {
         let pending = PendingEvents {
             shard,
             key,
-            events: self.to_user_events(batch.events, now),
+            events: batch.events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
+            linked_from: None,
             timeout: self.context.time_limits.events_timeout,
         };
         pending.check_kinds()?;
@@ -237,14 +243,10 @@ impl EventService {
         is_confirmed.then(|| user.request_facts(caller, self.context.anonymous_service))
     }
 
-    /// Converts checked events. An event about a SKU becomes one about its item.
-    fn to_user_events(&self, events: Vec<CheckedEvent>, now: UnixMillis) -> Vec<UserEvent> {
-        let catalog = self.item_catalog.view();
-        let convert = |event: CheckedEvent| {
-            let item = catalog.find_sku_owner(&event.item).cloned().unwrap_or(event.item);
-            new_event(CheckedEvent { item, ..event }, now)
-        };
-        events.into_iter().map(convert).collect()
+    /// Converts a checked event. An event about a SKU becomes one about its item.
+    fn to_user_event(&self, event: CheckedEvent, now: UnixMillis) -> UserEvent {
+        let item = self.item_catalog.view().find_sku_owner(&event.item).cloned();
+        new_event(CheckedEvent { item: item.unwrap_or(event.item), ..event }, now)
     }
 
     fn is_home(&self, law: &ApplicableLaw) -> bool {
@@ -280,7 +282,7 @@ impl EventService {
                 return Err(wrong_domain(domain).into());
             }
         }
-        let mut stored = self.store_as_decided(pending, decision).await?;
+        let mut stored = self.store_once(pending, decision).await?;
         self.send_instructions_home(caller, &pending.events, decision, &mut stored).await;
         let (outcome, log_index) = stored.total();
         let revision =
@@ -323,6 +325,9 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
         position: event.position,
         order: event.order,
         undo: event.undo,
+        sale: event.sale,
+        item_kind: None,
+        is_by_order: false,
     }
 }
 

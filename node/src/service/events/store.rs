@@ -7,18 +7,21 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::MarkedLine;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use futures::future::poll_immediate;
 use tokio::time::timeout;
 
+use super::orders::OrderLines;
+use super::sorting::SortedEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::UserShard;
 use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
 use crate::users::{
-    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, UserEvent,
-    decode_anonymous_outcome, retry_time,
+    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, EventKind,
+    UserEvent, decode_anonymous_outcome, retry_time,
 };
 
 /// The outcomes of one user's events, each with the log index of its last command.
@@ -28,6 +31,11 @@ pub(super) struct StoredEvents {
     pub(super) counted: (CommandOutcome, u64),
     /// True if there were instructions, and this is not the user's home or the group is not upgraded yet.
     pub(super) has_lost_instructions: bool,
+    /// The lines of orders that are to be marked.
+    pub(super) lines: Vec<MarkedLine>,
+    /// The purchases that have added to the counts, with and without a link.
+    pub(super) linked_purchases: Vec<UserEvent>,
+    pub(super) counted_purchases: Vec<UserEvent>,
 }
 
 impl StoredEvents {
@@ -77,23 +85,19 @@ impl EventService {
         &self,
         pending: &PendingEvents,
         decision: &Decision,
+        lines: &OrderLines,
     ) -> Result<StoredEvents, RecordError> {
         let (counting, here) = (CountingPolicy::from_decision(decision), self.context.domain());
-        let mut stored = StoredEvents::default();
-        let (mut linked, mut instructions, mut counted) = (Vec::new(), Vec::new(), Vec::new());
-        for event in pending.events.iter().cloned() {
-            match self.place_event(decision, &event) {
-                EventPlacement::Linked(domain) if domain == *here => linked.push(event),
-                _ if event.kind.is_instruction() => instructions.push(event),
-                EventPlacement::Aggregate => counted.push(event),
-                _ => {}
-            }
-        }
-        if !linked.is_empty() {
+        let SortedEvents { mut linked, linked_late, instructions, mut counted, repeats, lines } =
+            self.sort_events(pending, decision, lines)?;
+        let mut stored = StoredEvents { lines, ..StoredEvents::default() };
+        let has_links = !linked.is_empty() || !linked_late.is_empty();
+        if has_links {
             let user = pending.user();
             finish_in_time(pending, self.users.share_age(&user, &pending.facts)).await?;
         }
-        stored.linked = self.store_linked(pending, &linked, counting).await?;
+        stored.linked = self.store_linked(pending, &linked_late, CountingPolicy::Uncounted).await?;
+        add_outcome(&mut stored.linked, &self.store_linked(pending, &linked, counting).await?);
         if !instructions.is_empty() {
             let is_upgraded = pending.shard.group.require_log_version(LogVersion::THIRD).is_ok();
             match is_upgraded && decision.home_domain.as_ref() == Some(here) {
@@ -104,13 +108,34 @@ impl EventService {
                 false => stored.has_lost_instructions = true,
             }
         }
-        if linked.is_empty() && decision.home_domain.as_ref() == Some(here) {
+        if !has_links && decision.home_domain.as_ref() == Some(here) {
             let (user, is_stored) = (pending.user(), stored.linked.0.accepted > 0);
             let noted = self.users.note_facts(&user, (&pending.facts, pending.asked_at), is_stored);
             finish_in_time(pending, noted).await?;
         }
         stored.counted = self.store_aggregate(pending, &counted, counting).await?;
+        stored.counted.0.duplicates += repeats;
+        for (events, (outcome, _)) in
+            [(&mut linked, &stored.linked), (&mut counted, &stored.counted)]
+        {
+            let is_new =
+                counting == CountingPolicy::Counted && outcome.accepted > 0 && outcome.erased == 0;
+            events.retain(|event| is_new && event.kind == EventKind::Purchase);
+        }
+        (stored.linked_purchases, stored.counted_purchases) = (linked, counted);
+        self.report_revenue(pending, &stored).await;
         Ok(stored)
+    }
+
+    /// The events are safe by now, so a failure only costs the report some revenue.
+    async fn report_revenue(&self, pending: &PendingEvents, stored: &StoredEvents) {
+        let purchases = stored.linked_purchases.iter().chain(&stored.counted_purchases);
+        let booked =
+            purchases.filter(|it| it.sale.as_ref().is_some_and(|it| it.booked_day.is_some()));
+        let booked = Vec::from_iter(booked.map(UserEvent::to_row));
+        if let Err(failure) = self.book_revenue(pending, &booked, &stored.linked.0.refunds).await {
+            tracing::warn!(%failure, "the report may miss some revenue");
+        }
     }
 
     pub(super) async fn store_instructions(
@@ -273,5 +298,6 @@ pub(super) fn add_outcome(total: &mut (CommandOutcome, u64), part: &(CommandOutc
     total.0.erased = total.0.erased.saturating_add(part.0.erased);
     total.0.undone = total.0.undone.saturating_add(part.0.undone);
     total.0.unmatched = total.0.unmatched.saturating_add(part.0.unmatched);
+    total.0.refunds.extend_from_slice(&part.0.refunds);
     total.1 = total.1.max(part.1);
 }

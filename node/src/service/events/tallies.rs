@@ -25,7 +25,10 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// More people of one label would hardly set another bit.
 const PEOPLE_MAX: usize = 2048;
 /// The days after its list on which a reaction still counts.
-const LIST_DAYS_MAX: i64 = 7;
+const LIST_DAYS_MAX: u32 = 7;
+
+/// The field of an event, and what is wrong with it.
+type FieldProblem = (&'static str, &'static str);
 
 /// The number of lists, and the sketch of their users.
 type ListCounts = (u64, BTreeSet<u32>);
@@ -162,29 +165,44 @@ impl EventService {
         Ok((total, errors))
     }
 
-    /// Returns the change that an event makes, and the group that has the marks of its list. An error has the field.
+    pub(super) fn today(&self) -> u32 {
+        u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default()
+    }
+
+    /// Returns the number of the group that has the marks of a list.
+    pub(super) fn choose_group(&self, id: &[u8; 16]) -> usize {
+        usize::from(id[0]) % self.users.shards.parts.len()
+    }
+
+    /// Returns the id and the label of a list whose reactions still count.
+    pub(super) fn open_list(&self, log_id: &str) -> Result<([u8; 16], ListLabel), FieldProblem> {
+        let opened = self.context.log_id_key.open_id(log_id);
+        let (id, label) =
+            opened.ok_or(("log_id", "is not the `decision.log_id` of a list of this cluster"))?;
+        if self.today().saturating_sub(label.day) > LIST_DAYS_MAX {
+            return Err(("log_id", "is of a list that is more than a week old"));
+        }
+        Ok((id, label))
+    }
+
+    /// Returns the change that an event makes, and the group that has the marks of its list.
     fn read_reaction(
         &self,
         event: &v1::Event,
-    ) -> Result<Option<(usize, TallyChange)>, (&'static str, &'static str)> {
+    ) -> Result<Option<(usize, TallyChange)>, FieldProblem> {
         let kind = match event.kind.parse() {
             Ok(EventKind::Impression) => TallyKind::Impression,
             Ok(EventKind::View) => TallyKind::Click,
             Ok(EventKind::Purchase) => TallyKind::Purchase,
             _ => return Ok(None),
         };
-        let opened = self.context.log_id_key.open_id(event.log_id());
-        let (id, label) =
-            opened.ok_or(("log_id", "is not the `decision.log_id` of a list of this cluster"))?;
-        if self.context.now().0 / DAY_MS - i64::from(label.day) > LIST_DAYS_MAX {
-            return Err(("log_id", "is of a list that is more than a week old"));
-        }
+        let (id, label) = self.open_list(event.log_id())?;
         let (catalog, item) = (self.item_catalog.view(), ItemId::new(event.item.as_str()).ok());
         let item = item.as_ref().map(|item| catalog.find_sku_owner(item).unwrap_or(item));
         let item = item
             .filter(|item| catalog.find_row(item).is_some())
             .ok_or(("item", "is not in the catalog"))?;
-        let group = usize::from(id[0]) % self.users.shards.parts.len();
+        let group = self.choose_group(&id);
         let list_mark = [&id, &[kind as u8][..]].concat();
         let mark = [&list_mark, item.as_str().as_bytes()].concat();
         let (counts, people) = (kind.to_counts(1).into(), Vec::new());

@@ -199,6 +199,9 @@ fn event_to_proto(event: &UserEvent) -> v1::Event {
         log_id: event.log_id.clone(),
         position: event.position,
         order: None,
+        price: event.sale.as_ref().map(|sale| sale.price),
+        quantity: event.sale.as_ref().map(|sale| sale.quantity),
+        currency: event.sale.as_ref().map(|sale| sale.currency.clone()),
         of: event.undo.as_ref().map(|target| target.kind.as_str().to_owned()),
         event: event
             .undo

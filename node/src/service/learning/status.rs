@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
-use bailiwick_core::learning::{CirclePlan, PrivacyCost, describe_disclosure};
+use bailiwick_core::learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
 use bailiwick_core::ranking::{BlendPart, Blends, Occasion};
 use bailiwick_proto::peer::Serving;
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
@@ -37,7 +37,7 @@ impl TrainingService {
             |model: &Option<v1::LearnedModel>| model.as_ref().map(|model| model.sha256.clone());
         let alike = domains.iter().filter(|domain| hash(&domain.active) == hash(&active));
         let ledger = view.control.learning_of(own).privacy.clone().unwrap_or_default();
-        let blends = self.learning.catalog.view().served_lists().map(|lists| lists.blends);
+        let lists = self.learning.catalog.view().served_lists().map(|lists| lists.shared());
         v1::LearningStatus {
             run: view.latest_run(own).map(run_to_proto),
             nodes: alike.flat_map(|domain| domain.nodes.clone()).collect(),
@@ -47,7 +47,8 @@ impl TrainingService {
             privacy: Some(privacy_to_proto(&ledger, view.now)),
             domain: own.to_string(),
             domains,
-            weights: blends.map(blends_to_proto).unwrap_or_default(),
+            weights: lists.as_ref().map(|lists| blends_to_proto(lists.blends)).unwrap_or_default(),
+            lists: lists.map(|served| lists_to_proto(&served.lists)),
             refused_circles: plan
                 .refusals
                 .iter()
@@ -94,6 +95,15 @@ impl TrainingService {
             lists_run: lists_run.map(|run| HEXLOWER.encode(&run)),
             lists_at: (lists_ms != 0).then(|| ms_to_rfc3339(lists_ms)),
         }
+    }
+}
+
+fn lists_to_proto(lists: &DomainLists) -> v1::LearnedLists {
+    let (_, _, kind_pairs) = lists.rough.to_parts();
+    v1::LearnedLists {
+        popular_items: lists.rough.popular_items().len() as u32,
+        item_pairs: lists.orders.count_pairs() as u32,
+        kind_pairs: kind_pairs.count_pairs() as u32,
     }
 }
 

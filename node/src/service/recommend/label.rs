@@ -8,9 +8,12 @@ use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ListLabel;
+use bailiwick_proto::validate::RecommendQuery;
 
 use super::RecommendService;
+use crate::crypto::UserKey;
 use crate::service::caller::VerifiedCaller;
+use crate::service::user::context::UserContext;
 
 /// The bytes of a row's name that the report keeps. With more, a `log_id` would be too long for an event.
 const ROW_BYTES_MAX: usize = 96;
@@ -31,6 +34,10 @@ impl LabeledList {
     }
 }
 
+fn key_to_draws(key: UserKey) -> CounterRng {
+    CounterRng::new(key.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes))
+}
+
 /// Returns a row's name as the report has it.
 pub(in crate::service) fn shorten_row_name(row: &str) -> &str {
     row.get(..row.floor_char_boundary(ROW_BYTES_MAX)).unwrap_or(row)
@@ -38,10 +45,10 @@ pub(in crate::service) fn shorten_row_name(row: &str) -> &str {
 
 impl RecommendService {
     /// Labels a list. Abroad a user's list is neither counted nor part of an experiment, but its clicks count at home.
-    pub(super) fn label_list(
+    pub(super) async fn label_list(
         &self,
-        caller: &VerifiedCaller,
-        row: &str,
+        (caller, user): (&VerifiedCaller, &UserContext),
+        query: &RecommendQuery,
         law: &ApplicableLaw,
         (decision, age_band): (&Decision, AgeBand),
     ) -> Result<LabeledList, Failure> {
@@ -51,7 +58,8 @@ impl RecommendService {
         let [nonce, chance] = random;
         let mut label = ListLabel {
             day: u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default(),
-            row: shorten_row_name(row).to_owned(),
+            row: shorten_row_name(&query.row).to_owned(),
+            purpose: query.purpose.index(),
             variant: decision.variant.index(),
             place: law
                 .home
@@ -70,19 +78,25 @@ impl RecommendService {
         }
         // The user's key is a keyed hash that only home can compute.
         let key = identity.map(|(issuer, subject)| self.users.shards.user_key(issuer, subject));
-        let person = key.and_then(|key| key.as_bytes().first_chunk().copied()).unwrap_or(chance);
-        let [person, chance] =
-            [person, chance].map(|bytes| CounterRng::new(u64::from_le_bytes(bytes)));
-        let catalog = self.catalog.view();
-        if let Some(experiment) =
-            catalog.named_rows().get(row).and_then(|row| row.experiment.as_ref())
-        {
+        let chance = CounterRng::new(u64::from_le_bytes(chance));
+        let person = key.map_or(chance, key_to_draws);
+        let experiment = self.catalog.view().named_rows().get(&query.row).and_then(|row| {
+            row.experiment.as_ref().map(|experiment| (experiment.id, experiment.share))
+        });
+        if let Some((id, share)) = experiment {
             let has_profile =
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
-            let draws =
-                if has_profile { person } else { chance }.derive_stream(experiment.id.into());
-            (label.experiment, label.age_band) = (experiment.id, age_band.index());
-            label.is_control = draws.bernoulli(0, experiment.share);
+            let draws = match user.at_home.as_ref().filter(|_| has_profile) {
+                Some(user) => {
+                    let first_guest = self.users.read_links(user).await?.first_guest;
+                    first_guest.map_or(person, key_to_draws)
+                }
+                None if has_profile => person,
+                None => chance,
+            };
+            let draws = draws.derive_stream(id.into());
+            (label.experiment, label.age_band) = (id, age_band.index());
+            label.is_control = draws.bernoulli(0, share);
             label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
         }
         Ok(LabeledList { label, nonce, person: Some(person.draw_u64(0) as u32) })

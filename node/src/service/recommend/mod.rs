@@ -39,7 +39,7 @@ use crate::recommend::{
     check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
     recommend_items, unmet_constraints_to_proto,
 };
-use crate::users::{UserRecord, release_popular_items, release_shared_counts};
+use crate::users::{UserRecord, append_rough_items, release_popular_items, release_shared_counts};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;
@@ -125,7 +125,7 @@ impl RecommendService {
         self.revisions.wait_for(query.revision.as_deref()).await?;
         let check = || check_against_catalog(&query, &self.catalog.view());
         if check().is_err() {
-            // The row or the attribute may have been put a moment ago.
+            // The row may have been put a moment ago.
             self.items.read_latest(|_| Ok(())).await?;
             check()?;
         }
@@ -141,7 +141,8 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
-        let list = self.label_list(caller, &query.row, &law, (&decision, facts.age_band))?;
+        let list =
+            self.label_list((caller, &user), &query, &law, (&decision, facts.age_band)).await?;
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
@@ -166,7 +167,11 @@ impl RecommendService {
             self.events.count_list(&list.label, person);
         }
         answer.receipt = user.receipt;
-        answer.home_edge = self.home_edge_url(known.home.domain.as_ref());
+        // A key's guest has no home but the domain that has counted the list. The clicks belong there.
+        let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
+        let home =
+            if is_key_guest { Some(self.context.domain()) } else { known.home.domain.as_ref() };
+        answer.home_edge = self.home_edge_url(home);
         answer.served_by = Some(self.context.served_by());
         answer.took_ms = began.elapsed().as_secs_f64() * 1000.0;
         Ok(answer)
@@ -277,14 +282,36 @@ impl RecommendService {
         }
         let k_min = decision.k_min();
         let lists = self.catalog.view().served_lists().map(|lists| lists.shared());
-        let release = || match self.users.shards.list_popularity() {
-            Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),
-            None => {
-                release_shared_counts(lists.as_ref().map_or(&[], |lists| &lists.popular), k_min)
+        let rough = lists.as_ref().and_then(|lists| {
+            Some((
+                lists.lists.find_rough(decision.support_floor(), k_min)?,
+                lists.numbering.item_ids(),
+            ))
+        });
+        let release = || {
+            let mut released = match self.users.shards.list_popularity() {
+                Some(groups) => release_popular_items(groups.iter().map(Arc::as_ref), k_min),
+                None => release_shared_counts(lists.as_ref().map_or(&[], |it| &it.popular), k_min),
+            };
+            if let Some((rough, ids)) = rough {
+                let catalog = self.catalog.view();
+                // An item may have become sensitive since the lists were built.
+                let is_plain = |id: &&ItemId| {
+                    catalog.find_row(id).is_some_and(|row| !catalog.is_sensitive(row))
+                };
+                let to_count = |item: &u32| {
+                    Some((ids.get(*item as usize).filter(is_plain)?, rough.count_users(*item)))
+                };
+                append_rough_items(
+                    &mut released,
+                    rough.popular_items().iter().filter_map(to_count),
+                    k_min,
+                );
             }
+            released
         };
         self.popularity_cache.get_or_compute(
-            k_min,
+            (k_min, rough.is_some()),
             lists.as_ref().map_or(0, |lists| lists.stamp.built_ms),
             release,
         )

@@ -2,6 +2,8 @@
 
 mod days;
 mod experiments;
+mod made_up;
+mod revenue;
 
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::{Tally, TallyKind};
@@ -19,9 +21,17 @@ use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;
 use super::{EventService, UserShard};
 use crate::users::StoredTally;
-use crate::users::read::read_tallies;
+use crate::users::read::{read_revenue, read_tallies};
 
 const DAYS_DEFAULT: u32 = 30;
+
+/// The days, the floor and the row of one report.
+struct ReportTerms<'a> {
+    first: u32,
+    today: u32,
+    k_min: u32,
+    only_row: Option<&'a str>,
+}
 
 pub(super) fn format_day(day: u32) -> String {
     bailiwick_core::ids::UnixMillis(i64::from(day) * DAY_MS)
@@ -60,21 +70,39 @@ impl EventService {
         let today = u32::try_from(now.0 / DAY_MS).unwrap_or_default();
         let first = (today + 1).saturating_sub(request.days.unwrap_or(DAYS_DEFAULT)).max(1);
         let only_row = request.row.as_deref().filter(|row| !row.is_empty()).map(shorten_row_name);
-        let mut sums = DaySums::default();
-        for day in first..=today {
-            sums.add_day(day, read_cells(&shards, day).await?, k_min, only_row);
-            tokio::task::yield_now().await;
-        }
-        let arms = read_cells(&shards, 0).await?;
-        let catalog = self.item_catalog.view();
-        let running = catalog.named_rows().iter().filter_map(|(name, row)| {
-            Some((shorten_row_name(name).to_owned(), row.experiment.as_ref()?.id))
-        });
-        let mut experiments = report_experiments(arms, &running.collect(), first, k_min);
-        experiments.retain(|experiment| only_row.is_none_or(|row| experiment.row == row));
+        let terms = ReportTerms { first, today, k_min, only_row };
+        let report = match request.made_up() {
+            true => made_up::simulate_shop(&terms).0,
+            false => self.sum_cells(&shards, &terms).await?,
+        };
         let (domain, from, until) =
             (context.domain().to_string(), format_day(first), format_day(today));
-        Ok(v1::Report { domain, from, until, k_min, experiments, ..sums.into_report() })
+        Ok(v1::Report { domain, from, until, k_min, ..report })
+    }
+
+    async fn sum_cells(
+        &self,
+        shards: &[UserShard],
+        terms: &ReportTerms<'_>,
+    ) -> Result<v1::Report, Failure> {
+        let (mut sums, mut revenue) = (DaySums::new(terms), Vec::new());
+        for day in terms.first..=terms.today {
+            sums.add_day(day, read_cells(shards, day).await?);
+            tokio::task::yield_now().await;
+        }
+        for shard in shards {
+            revenue.extend(shard.group.scan(|rows| async move { Ok(read_revenue(&rows)?) }).await?);
+        }
+        sums.add_revenue(&revenue);
+        let arms = read_cells(shards, 0).await?;
+        let catalog = self.item_catalog.view();
+        let running = catalog.named_rows().iter().filter_map(|(name, row)| {
+            let experiment = row.experiment.as_ref()?;
+            let name = (shorten_row_name(name).to_owned(), experiment.id);
+            Some((name, [row.kind, experiment.control.kind]))
+        });
+        let experiments = report_experiments(arms, &revenue, &running.collect(), terms);
+        Ok(v1::Report { experiments, ..sums.into_report() })
     }
 }
 

@@ -23,7 +23,10 @@ pub(in crate::service) const CONCURRENT_GUESTS: usize = 64;
 
 impl UserAccess {
     /// Reads with whom a user was merged, as this replica has it. A user who can't be read can still be erased.
-    async fn read_links(&self, user: &LocalUser) -> Result<MergedUsers, Failure> {
+    pub(in crate::service) async fn read_links(
+        &self,
+        user: &LocalUser,
+    ) -> Result<MergedUsers, Failure> {
         let read = |rows: &RowReader| match read_merged_users(rows, &user.shard.cipher, &user.key) {
             Err(error @ UserReadError::Store(_)) => Err(error),
             read => Ok(read.unwrap_or_default()),

@@ -2,29 +2,28 @@
 //! with the day's salt.
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, SaltRow, TallyChange,
-    UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, RevenueChange, SaltRow,
+    TallyChange, UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::tallies::add_tally;
+use super::tallies::{add_revenue, add_tally};
 use crate::cluster::clock_monitor::RIGHT_CLOCK_SKEW_MS_MAX;
-use crate::crypto::DataKey;
+use crate::crypto::{DataKey, UserKey};
 use crate::users::rows::command_batch::CommandBatch;
-use crate::users::rows::counters::{CountedUser, count_user, counter_key, day_of};
-use crate::users::rows::event::{UserEvent, check_event_count};
+use crate::users::rows::counters::{CountedUser, CountingPolicy, count_user, counter_key, day_of};
+use crate::users::rows::event::{EventKind, UserEvent, check_event_count};
 use crate::users::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::users::rows::schema::{FORMAT, UsersRowKind, mark_key, pair_key};
+use crate::users::rows::schema::{FORMAT, UsersRowKind, kind_key, mark_key, pair_key};
 
 /// The number of bytes of a mark.
 const MARK_BYTES: usize = 16;
 /// The most expired marks that one command deletes. Their salt is deleted at once, so the marks mean nothing
 /// any more.
 const EXPIRED_MARKS_MAX: usize = 4096;
-/// The most items of an order that make pairs. Their number grows with its square.
-const ORDER_LINES_MAX: usize = 20;
 
 /// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
 pub(in crate::users) fn apply(
@@ -39,7 +38,7 @@ pub(in crate::users) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let (events, tallies) = open_body(batch, change, &salt)?;
+    let OpenBody { events, tallies, revenue } = open_body(batch, change, &salt)?;
     delete_expired_marks(batch, day);
     let mut outcome = CommandOutcome::default();
     for (event, item) in &events {
@@ -66,6 +65,11 @@ pub(in crate::users) fn apply(
             outcome.duplicates += 1;
         }
     }
+    for change in &revenue {
+        if insert_mark(batch, day, &change.mark)? {
+            add_revenue(batch, change)?;
+        }
+    }
     Ok(outcome)
 }
 
@@ -87,8 +91,8 @@ fn admit_reaction(
     batch.put(key, (taken + 1).to_le_bytes().into()).map(|()| true)
 }
 
-/// Adds a purchase to its order, and counts its pair with each earlier item of the order. The order is kept for the day,
-/// so its lines may come in several requests. A user counts once a day for a pair.
+/// Adds a purchase to its order, and counts its kind, and its pairs with each earlier line. The order is kept for the
+/// day, so its lines may come in several requests. A user counts once a day for each.
 fn count_pairs(
     batch: &mut CommandBatch<'_, '_>,
     (day, now): (u32, UnixMillis),
@@ -100,14 +104,28 @@ fn count_pairs(
     if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
+    let kind = event.kind.filter(|_| batch.log_version() >= LogVersion::THIRTEENTH);
+    let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
+    let mut count_once = |mark: &[u8], key| {
+        if insert_mark(batch, day, mark)? {
+            count_user(batch, key, &CountedUser::Anonymous { day, event_day: None }, 1.0, now)?;
+        }
+        Ok::<_, ApplyError>(())
+    };
+    let join_marks =
+        |one: &[u8], other: &[u8]| salt.keyed_hash("pair", &[one.min(other), one.max(other)]);
+    if let Some(kind) = kind {
+        count_once(&kind_mark, kind_key(&[kind]))?;
+    }
     for line in &lines {
-        let (one, other) = (&line.person_mark[..], &event.person_mark[..]);
-        if insert_mark(batch, day, &salt.keyed_hash("pair", &[one.min(other), one.max(other)]))? {
-            let counted = CountedUser::Anonymous { day, event_day: None };
-            count_user(batch, pair_key(&line.item, &event.item), &counted, 1.0, now)?;
+        let mark = join_marks(&line.person_mark, &event.person_mark);
+        count_once(&mark, pair_key(&line.item, &event.item))?;
+        if let Some((one, other)) = line.kind.zip(kind) {
+            count_once(&join_marks(&line.kind_mark, &kind_mark), kind_key(&[one, other]))?;
         }
     }
-    lines.push(OrderLine { item: event.item.clone(), person_mark: event.person_mark.clone() });
+    let (item, person_mark) = (event.item.clone(), event.person_mark.clone());
+    lines.push(OrderLine { item, person_mark, kind, kind_mark });
     batch.put_sealed(salt, key, &OrderRow { format: FORMAT, lines })
 }
 
@@ -164,8 +182,12 @@ fn salt_for_day(
     Ok(salt)
 }
 
-/// The events of a command with their items, and its tallies.
-type OpenBody = (Vec<(AggregateEvent, ItemId)>, Vec<TallyChange>);
+/// The content of a command.
+struct OpenBody {
+    events: Vec<(AggregateEvent, ItemId)>,
+    tallies: Vec<TallyChange>,
+    revenue: Vec<RevenueChange>,
+}
 
 fn open_body(
     batch: &CommandBatch<'_, '_>,
@@ -181,10 +203,12 @@ fn open_body(
     // A replica of an earlier release would skip the field.
     let tallies =
         if batch.log_version() >= LogVersion::ELEVENTH { body.tallies } else { Vec::new() };
-    check_event_count(tallies.len())?;
+    let revenue =
+        if batch.log_version() >= LogVersion::THIRTEENTH { body.revenue } else { Vec::new() };
+    check_event_count(tallies.len().max(revenue.len()))?;
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
-    Ok((checked.collect::<Result<_, CommandRefusal>>()?, tallies))
+    Ok(OpenBody { events: checked.collect::<Result<_, CommandRefusal>>()?, tallies, revenue })
 }
 
 fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
@@ -217,23 +241,29 @@ pub(super) fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) -
     old.len() == EXPIRED_MARKS_MAX
 }
 
-/// Returns two marks under a day's salt: one of the user at the item, and one of the event.
-pub(super) fn event_marks(
+/// Replaces an event's user by marks under a day's salt. Without the order's id, the time stands for it.
+pub(super) fn anonymize_event(
     salt: &DataKey,
-    user: &[u8; 32],
-    item: &str,
-    event: &str,
-) -> [[u8; 16]; 2] {
-    [
-        salt.keyed_hash("person", &[user, item.as_bytes()]),
-        salt.keyed_hash("event", &[user, event.as_bytes()]),
-    ]
-}
-
-/// Returns the mark of a purchase's order. Without the order's id, the time stands for it.
-pub(super) fn order_mark(salt: &DataKey, user: &[u8; 32], purchase: &UserEvent) -> [u8; 16] {
-    match &purchase.order {
-        Some(order) => salt.keyed_hash("order", &[user, order.as_str().as_bytes()]),
-        None => salt.keyed_hash("moment", &[user, &purchase.at.0.to_be_bytes()]),
+    user: &UserKey,
+    event: &UserEvent,
+    counting: CountingPolicy,
+) -> AggregateEvent {
+    let mark = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
+    AggregateEvent {
+        item: event.item.to_string(),
+        weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
+        person_mark: mark("person", event.item.as_str().as_bytes()),
+        event_mark: mark("event", event.id.as_str().as_bytes()),
+        day: day_of(event.at).unwrap_or_default(),
+        order_mark: match (event.kind, &event.order) {
+            (EventKind::Purchase, Some(order)) => mark("order", order.as_str().as_bytes()),
+            (EventKind::Purchase, None) => mark("moment", &event.at.0.to_be_bytes()),
+            _ => Vec::new(),
+        },
+        kind: event.item_kind,
+        kind_mark: event
+            .item_kind
+            .map(|kind| mark("kind", &kind.to_be_bytes()))
+            .unwrap_or_default(),
     }
 }

@@ -14,8 +14,8 @@ use prost::Message as _;
 use super::restored_part::{AppliedPart, keep_wishes};
 use super::user_writer::UserWriter;
 use super::{
-    anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, tallies,
-    user_events,
+    anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, orders,
+    tallies, user_events,
 };
 use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
 use crate::users::rows::command_batch::{CommandBatch, CommandWrites};
@@ -67,7 +67,7 @@ pub(in crate::users) fn apply_command(
     let has_audits = at.log_version >= LogVersion::TWELFTH;
     let has_order = at.log_version >= LogVersion::TWELFTH;
     let outcome = match &command.change {
-        Some(Change::Aggregate(_) | Change::Census(_)) if only_wishes => {
+        Some(Change::Aggregate(_) | Change::Census(_) | Change::Orders(_)) if only_wishes => {
             Ok(CommandOutcome::default())
         }
         Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
@@ -87,8 +87,12 @@ pub(in crate::users) fn apply_command(
         Some(Change::HomeLearning(row)) if has_order => {
             domain_order::replace_learning(&mut batch, row)
         }
+        Some(Change::Orders(change)) if at.log_version >= LogVersion::THIRTEENTH => {
+            orders::apply(&mut batch, change, now)
+        }
         Some(
             Change::Expire(_)
+            | Change::Orders(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)
@@ -203,7 +207,7 @@ fn record_events(
     events: &LinkedEvents,
     (erasure, asked_at, now): (&ErasureRecord, UnixMillis, UnixMillis),
 ) -> Result<CommandOutcome, ApplyError> {
-    let events_sent = user_events::parse_events(events, now)?;
+    let events_sent = user_events::parse_events(events, batch.log_version(), now)?;
     let sent = events_sent.len();
     let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
     let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);

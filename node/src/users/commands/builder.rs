@@ -13,22 +13,22 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, ChangeOrigin, ComplaintRow, ErasePerson,
-    Expire, LinkedErasure, LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange,
-    SliceNote, TallyChange, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvents, ChangeOrigin, ComplaintRow, ErasePerson, Expire, LinkedErasure,
+    LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, RevenueChange, SliceNote,
+    TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::anonymous_events::{event_marks, order_mark};
+use super::anonymous_events::anonymize_event;
 use super::checks::check_room_for_events;
 use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
 use crate::users::read::RowReader;
 use crate::users::read::{UserReadError, read_erasure_record, read_salt, read_wrapped_key};
 use crate::users::rows::consent::{ConsentPatch, DeclaredInterests};
 use crate::users::rows::counters::{CountingPolicy, day_of};
-use crate::users::rows::event::{EventKind, UserEvent, check_events};
+use crate::users::rows::event::{UserEvent, check_events};
 use crate::users::rows::facts::StoredRequestFacts;
 use crate::users::rows::outcome::CommandRefusal;
 use crate::users::rows::row_cipher::RowCipher;
@@ -355,7 +355,7 @@ impl CommandBuilder {
             let remaining = events.iter().filter(|event| !is_erased(event));
             let events =
                 remaining.map(|event| anonymize_event(salt, user, event, counting)).collect();
-            AggregateBody { events, tallies: Vec::new() }
+            AggregateBody { events, ..AggregateBody::default() }
         })
     }
 
@@ -375,7 +375,26 @@ impl CommandBuilder {
                 tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
                 tally.list_mark = salt.keyed_hash("reactions", &[&tally.list_mark]).into();
             }
-            AggregateBody { events: Vec::new(), tallies }
+            AggregateBody { tallies, ..AggregateBody::default() }
+        })
+    }
+
+    /// Does the same for revenue. It needs log version 13.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_revenue(
+        &self,
+        reader: &RowReader,
+        changes: &[RevenueChange],
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_aggregate(reader, now, |salt| {
+            let mut revenue = changes.to_vec();
+            for change in &mut revenue {
+                change.mark = salt.keyed_hash("revenue", &[&change.mark]).into();
+            }
+            AggregateBody { revenue, ..AggregateBody::default() }
         })
     }
 
@@ -459,26 +478,5 @@ impl CommandBuilder {
             change: Some(change),
         };
         Pinned::new(self.cipher.home().clone(), command.encode_to_vec().into())
-    }
-}
-
-fn anonymize_event(
-    salt: &DataKey,
-    user: &UserKey,
-    event: &UserEvent,
-    counting: CountingPolicy,
-) -> AggregateEvent {
-    let (item, id) = (event.item.as_str(), event.id.as_str());
-    let [person_mark, event_mark] = event_marks(salt, user.as_bytes(), item, id);
-    AggregateEvent {
-        item: item.to_owned(),
-        weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
-        person_mark: person_mark.to_vec(),
-        event_mark: event_mark.to_vec(),
-        day: day_of(event.at).unwrap_or_default(),
-        order_mark: match event.kind {
-            EventKind::Purchase => order_mark(salt, user.as_bytes(), event).to_vec(),
-            _ => Vec::new(),
-        },
     }
 }

@@ -50,6 +50,7 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)
+            | Change::Orders(_)
             | Change::Statement(_)
             | Change::HomeLearning(_),
         ) => {}

@@ -10,6 +10,7 @@ use super::anonymous_events::delete_expired_marks;
 use super::apply::parse_user_key;
 use super::cases::delete_complaint;
 use super::log_heads::note_expired_head;
+use super::orders::note_expired_mark;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::users::rows::bucket::key_to_bound;
@@ -58,6 +59,7 @@ pub(super) fn apply(
             match UsersRowKind::from_key(key) {
                 Some(UsersRowKind::Case) => delete_complaint(batch, key),
                 Some(UsersRowKind::LogHead) => note_expired_head(batch, key)?,
+                Some(UsersRowKind::OrderMark) => note_expired_mark(batch, key)?,
                 _ => {}
             }
             batch.delete(key.clone());

@@ -72,6 +72,10 @@ pub(super) fn record_merge(
     if batch.log_version() >= LogVersion::THIRTEENTH {
         row.account = row.account.or(take_merged_into(batch, writer)?);
         row.name = others.name.or(row.name);
+        let is_new = writer.head.as_ref().is_some_and(|head| head.entries().next().is_none());
+        if is_new && row.guests.is_empty() {
+            row.first_guest = others.guests.first().cloned();
+        }
         let is_guest = row.account.is_some() || others.account.is_some();
         writer.put_role(if is_guest { UserRole::Guest } else { UserRole::Account });
     }

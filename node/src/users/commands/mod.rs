@@ -11,6 +11,7 @@ mod event_rows;
 mod expire;
 pub(super) mod links;
 mod log_heads;
+pub(super) mod orders;
 pub(super) mod restored_part;
 mod tallies;
 mod undo;

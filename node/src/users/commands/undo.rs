@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::validate::UndoTarget;
 
 use super::event_rows::convert_events;
@@ -36,7 +37,7 @@ impl<'a> UndoableEvents<'a> {
         }
     }
 
-    /// Applies an undo. Returns whether it found an event. The first one reads all events of the user.
+    /// Applies an undo. Returns the events that it found. The first one reads all events of the user.
     pub(super) fn take_back(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
@@ -44,10 +45,11 @@ impl<'a> UndoableEvents<'a> {
         (undo, target): (&UserEvent, &UndoTarget),
         profile: &mut ProfileBuilder,
         blocks: &mut BlockedItemsBuilder<'_>,
-    ) -> Result<bool, ApplyError> {
+    ) -> Result<Vec<UserEvent>, ApplyError> {
         writer.head.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
-        if target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()? == Some(false) {
-            return Ok(false);
+        let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
+        if is_stored == Some(false) && !undo.is_by_order {
+            return Ok(Vec::new());
         }
         if self.events.is_none() {
             convert_events(batch, writer, usize::MAX)?;
@@ -55,13 +57,20 @@ impl<'a> UndoableEvents<'a> {
                 Some(writer.select_events(batch, |event| self.items.contains(&event.item))?);
         }
         let events = self.events.get_or_insert_default();
+        let is_of_kind = |event: &UserEvent| (&event.item, event.kind) == (&undo.item, target.kind);
+        let mut meant_id = target.event.clone();
+        if is_stored == Some(false) {
+            let gap_ms = |event: &&UserEvent| event.at.0.abs_diff(undo.at.0);
+            let nearest = events.iter().filter(|event| is_of_kind(event)).min_by_key(gap_ms);
+            let nearest = nearest.filter(|event| gap_ms(event) <= DAY_MS.unsigned_abs());
+            meant_id = nearest.map(|event| event.id.clone()).or(meant_id);
+        }
         let is_meant = |event: &mut UserEvent| {
-            (&event.item, event.kind) == (&undo.item, target.kind)
-                && target.event.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
+            is_of_kind(event) && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
         };
         let undone = Vec::from_iter(events.extract_if(.., is_meant));
-        let Some(oldest) = undone.iter().map(|event| event.at).min() else { return Ok(false) };
-        for UserEvent { id, at, .. } in undone {
+        let Some(oldest) = undone.iter().map(|event| event.at).min() else { return Ok(undone) };
+        for UserEvent { id, at, .. } in undone.iter().cloned() {
             let target = Some(UndoTarget { kind: target.kind, event: Some(id.clone()) });
             writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
         }
@@ -71,7 +80,7 @@ impl<'a> UndoableEvents<'a> {
         {
             head.counted_days.remove(undo.item.as_str());
         }
-        Self::rebuild_item(batch, (undo, target, oldest), &left, profile, blocks).map(|()| true)
+        Self::rebuild_item(batch, (undo, target, oldest), &left, profile, blocks).map(|()| undone)
     }
 
     /// Makes the profile and the blocks of the undo's item what its events that are `left` make them. What an expired

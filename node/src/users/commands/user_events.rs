@@ -18,10 +18,17 @@ use crate::users::rows::tombstone::ErasureRecord;
 /// Parses the events of a command. An event time after the command's own time counts as the command's time.
 pub(super) fn parse_events(
     events: &LinkedEvents,
+    log_version: LogVersion,
     now: UnixMillis,
 ) -> Result<Vec<UserEvent>, CommandRefusal> {
     check_event_count(events.events.len())?;
-    let clamped = |event: UserEvent| UserEvent { at: event.at.min(now), ..event };
+    let has_sales = log_version >= LogVersion::THIRTEENTH;
+    let clamped = |event: UserEvent| UserEvent {
+        at: event.at.min(now),
+        sale: event.sale.filter(|_| has_sales),
+        is_by_order: event.is_by_order && has_sales,
+        ..event
+    };
     events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()
 }
 
@@ -77,8 +84,12 @@ pub(super) fn apply(
         outcome.accepted += 1;
         writer.note_use(event.at);
         if let Some(target) = &event.undo {
-            let is_matched =
+            let undone =
                 undoable.take_back(batch, writer, (event, target), &mut profile, &mut blocks)?;
+            let is_matched = !undone.is_empty();
+            let is_booked =
+                |event: &&UserEvent| event.sale.as_ref().is_some_and(|it| it.booked_day.is_some());
+            outcome.refunds.extend(undone.iter().filter(is_booked).map(UserEvent::to_row));
             *if is_matched { &mut outcome.undone } else { &mut outcome.unmatched } += 1;
             // The stored undo lets a repeated one leave newer events alone. One that names its event needs none.
             if is_matched && target.event.is_none() {

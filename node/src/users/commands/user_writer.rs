@@ -17,6 +17,7 @@ use bailiwick_raft::types::LogVersion;
 
 use super::event_rows;
 use crate::crypto::{DataKey, UserKey};
+use crate::users::BEFORE_ANY_CHOICE;
 use crate::users::rows::bucket::{
     bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket,
 };
@@ -105,9 +106,12 @@ impl UserWriter {
         };
         writer.origin = origin;
         // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
-        let facts = writer.head.as_ref().and_then(|head| head.facts.as_ref());
+        let was_imported = |head: &UserHead| {
+            head.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
+                && head.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
+        };
         let is_imported =
-            origin == ChangeOrigin::Import || facts.is_some_and(|it| it.stated_ms == 0);
+            origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
         let has_roles = batch.log_version() >= LogVersion::THIRTEENTH;
         if is_imported && has_roles && writer.role() == UserRole::Open {
             writer.put_role(UserRole::Account);

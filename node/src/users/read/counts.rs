@@ -6,14 +6,20 @@ use bailiwick_proto::store::CounterRow;
 
 use super::{RowReader, UserReadError, scan_all};
 use crate::users::rows::row_cipher::decode_row;
-use crate::users::rows::schema::{UsersRowKind, counter_key_to_item, pair_key_to_items};
+use crate::users::rows::schema::{
+    UsersRowKind, counter_key_to_item, kind_key_to_kinds, pair_key_to_items,
+};
 
 /// The counter of an item or a pair in one group.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct GroupCount {
     /// The number of users who are proven to be different.
     pub users: u32,
-    /// The same among the users of aggregate events.
+    /// The users with linked events.
+    pub linked_users: u32,
+    /// The most different buyers in one import. Only a domain's first group knows them.
+    pub joint_users: u32,
+    /// The users of aggregate events who are proven to be different.
     pub unlinked_users: u32,
     /// The number of events, halved every 30 days.
     pub weight: f32,
@@ -29,6 +35,8 @@ pub struct GroupCounts {
     pub items: Vec<(ItemId, GroupCount)>,
     /// The counters of the pairs in aggregate orders.
     pub pairs: Vec<([ItemId; 2], GroupCount)>,
+    /// The counters of kinds and of pairs of kinds in aggregate orders.
+    pub kinds: Vec<(Vec<u64>, GroupCount)>,
 }
 
 /// Reads all counters of a group. Blocks on the disk.
@@ -39,6 +47,7 @@ pub fn read_counts(reader: &RowReader) -> Result<GroupCounts, UserReadError> {
     Ok(GroupCounts {
         items: read_counters(reader, UsersRowKind::Counter, counter_key_to_item)?,
         pairs: read_counters(reader, UsersRowKind::Pair, pair_key_to_items)?,
+        kinds: read_counters(reader, UsersRowKind::KindCounter, kind_key_to_kinds)?,
     })
 }
 
@@ -52,6 +61,8 @@ fn read_counters<K>(
         let Ok(row) = decode_row::<CounterRow>(&value) else { continue };
         let count = GroupCount {
             users: row.people.max(row.day_best),
+            linked_users: row.people,
+            joint_users: row.joint_people,
             unlinked_users: row.day_best,
             weight: row.weight as f32,
             recent: row.recent as f32,

@@ -14,6 +14,8 @@ pub struct MergedUsers {
     pub account: Option<UserKey>,
     /// The guests, if the user is an account.
     pub guests: Vec<UserKey>,
+    /// The guest whose arms of experiments the account keeps, since it had no history of its own.
+    pub first_guest: Option<UserKey>,
 }
 
 /// Reads with whom a user was merged.
@@ -31,10 +33,11 @@ pub fn read_merged_users(
     }
     let rows = UserRows::open(reader, cipher, user)?;
     let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
-    let MergedRow { account, guests, .. } = row.flatten().unwrap_or_default();
+    let MergedRow { account, guests, first_guest, .. } = row.flatten().unwrap_or_default();
     let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
     Ok(MergedUsers {
         account: account.and_then(to_key),
+        first_guest: first_guest.and_then(to_key),
         guests: guests.into_iter().filter_map(to_key).collect(),
     })
 }

@@ -149,6 +149,9 @@ pub fn list_expired_rows(
         UsersRowKind::Case,
         UsersRowKind::LogHead,
         UsersRowKind::Census,
+        UsersRowKind::KindCounter,
+        UsersRowKind::OrderMark,
+        UsersRowKind::Revenue,
     ] {
         let rows = scan_all(reader, &kind.prefix())?;
         found.extend(

@@ -1,12 +1,15 @@
 //! Reads the cells of the reports.
 
-use bailiwick_core::report::CensusCell;
+use bailiwick_core::report::{CensusCell, RevenueTally};
 use bailiwick_proto::store::{CensusLabel, ListLabel, TallyRow};
 
 use super::{RowReader, UserReadError, scan_all};
 use crate::users::StoredTally;
 use crate::users::rows::row_cipher::decode_row;
-use crate::users::rows::tally::{census_key, row_to_census, tally_key, tally_key_to_cell};
+use crate::users::rows::schema::UsersRowKind;
+use crate::users::rows::tally::{
+    census_key, key_to_cell, row_to_census, row_to_revenue, tally_key,
+};
 
 /// Returns the cells of one day. The day 0 has those of all experiments.
 ///
@@ -19,7 +22,20 @@ pub fn read_tallies(
     let mut cells = Vec::new();
     for (key, value) in scan_all(reader, &tally_key(day, &ListLabel::default()))? {
         let tally = decode_row::<TallyRow>(&value)?.into();
-        cells.extend(tally_key_to_cell(&key).map(|cell| (cell, tally)));
+        cells.extend(key_to_cell(UsersRowKind::Tally, &key).map(|cell| (cell, tally)));
+    }
+    Ok(cells)
+}
+
+/// Returns the cells of revenue of all days.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_revenue(reader: &RowReader) -> Result<Vec<(ListLabel, RevenueTally)>, UserReadError> {
+    let mut cells = Vec::new();
+    for (key, value) in scan_all(reader, &UsersRowKind::Revenue.prefix())? {
+        let tally = row_to_revenue(decode_row(&value)?);
+        cells.extend(key_to_cell(UsersRowKind::Revenue, &key).map(|cell| (cell, tally)));
     }
     Ok(cells)
 }

@@ -74,7 +74,9 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     events.sort_by_key(|event| (event.at, event.id.as_str()));
     let times = times_to_steps(events.iter().map(|event| event.at.0));
     let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
-    for UserEvent { id, item, kind, value, log_id, position, undo, .. } in events {
+    for (place, UserEvent { id, item, kind, value, log_id, position, undo, sale, .. }) in
+        (0..).zip(events)
+    {
         let target = undo
             .iter()
             .flat_map(|it| [it.kind.as_str(), it.event.as_ref().map_or("", EventId::as_str)]);
@@ -89,6 +91,7 @@ fn pack(events: &[UserEvent]) -> BucketRow {
         row.kinds.push(flags.into_iter().flatten().fold(*kind as u8, |all, flag| all | flag));
         row.values.extend(value);
         row.positions.extend(position);
+        row.sales.extend(sale.clone().map(|sale| (place, sale)));
     }
     row
 }
@@ -96,7 +99,7 @@ fn pack(events: &[UserEvent]) -> BucketRow {
 fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
     let (texts, mut values, mut positions) =
         (&mut &row.texts[..], row.values.iter(), row.positions.iter());
-    let unpack_event = |(flags, at_ms): (&u8, i64)| {
+    let unpack_event = |(place, (flags, at_ms)): (u32, (&u8, i64))| {
         let has = |flag: u8| flags & flag != 0;
         let mut event = UserEvent {
             id: EventId::new(take_text(texts)?).ok()?,
@@ -108,6 +111,9 @@ fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
             log_id: has(HAS_LOG_ID).then(|| take_text(texts)).flatten(),
             order: None,
             undo: None,
+            sale: row.sales.get(&place).cloned(),
+            item_kind: None,
+            is_by_order: false,
         };
         if has(HAS_TARGET) {
             let kind = take_text(texts)?.parse().ok()?;
@@ -115,7 +121,7 @@ fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
         }
         Some(event)
     };
-    row.kinds.iter().zip(steps_to_times(&row.times)).map(unpack_event).collect()
+    (0..).zip(row.kinds.iter().zip(steps_to_times(&row.times))).map(unpack_event).collect()
 }
 
 #[cfg(test)]
@@ -130,6 +136,7 @@ mod tests {
                 at: NOW.plus_ms(number),
                 value: (number % 2 == 0).then_some(4.5),
                 position: (number % 3 == 0).then_some(7),
+                sale: (number == 5).then(Default::default),
                 log_id: (number % 4 == 0).then(|| "IeLtYk1CaFJZFmJKuFi1xg".into()),
                 undo: (number > 8).then(|| UndoTarget {
                     kind,

@@ -79,8 +79,8 @@ pub(in crate::users) fn counter_key(item: &str) -> Vec<u8> {
 
 /// Adds one user with `weight` to the counter of an item or a pair.
 ///
-/// INVARIANT: users with linked events and users of different days may be the same people. So their numbers are
-/// never added up. Only the largest of them is released.
+/// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
+/// up only as far as `joint_people` proves it.
 pub(in crate::users) fn count_user(
     batch: &mut CommandBatch<'_, '_>,
     key: Vec<u8>,

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::{self, LOG_ID_BYTES_MAX};
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::store::{EventRow, StoredSale};
 
 use super::schema::UsersRowKind;
 use crate::crypto::{DataKey, UserKey};
@@ -59,6 +59,12 @@ pub struct UserEvent {
     pub order: Option<EventId>,
     /// The events that an [`EventKind::Undo`] takes back.
     pub undo: Option<UndoTarget>,
+    /// The price of a purchase.
+    pub sale: Option<StoredSale>,
+    /// The hash of the kind of a purchase's item. No row keeps it.
+    pub item_kind: Option<u64>,
+    /// True for an undo whose purchase may have another id, since its order came by another way. No row keeps it.
+    pub is_by_order: bool,
 }
 
 impl UserEvent {
@@ -85,6 +91,9 @@ impl UserEvent {
             log_id: Some(row.log_id.clone()).filter(|id| !id.is_empty()),
             position: row.position,
             order: None,
+            sale: row.sale.clone(),
+            item_kind: None,
+            is_by_order: row.is_by_order,
         };
         event.validate().map(|()| event)
     }
@@ -101,6 +110,8 @@ impl UserEvent {
             log_id: self.log_id.clone().unwrap_or_default(),
             position: self.position,
             counted_day: None,
+            sale: self.sale.clone(),
+            is_by_order: self.is_by_order,
             of: self.undo.as_ref().map_or("", |target| target.kind.as_str()).to_owned(),
             event: self
                 .undo
@@ -236,6 +247,9 @@ mod tests {
                 position: Some(0),
                 order: None,
                 undo: Some(UndoTarget { kind, event: "e0".parse().ok() }),
+                sale: Some(StoredSale { price: 9.5, ..StoredSale::default() }),
+                item_kind: None,
+                is_by_order: true,
             };
             assert_eq!(UserEvent::from_row(&event.to_row()).unwrap(), event);
         }

@@ -1,7 +1,7 @@
 //! The outcome of a command to a users group.
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_proto::store::{UsersOutcome, UsersRefusal};
+use bailiwick_proto::store::{EventRow, UsersOutcome, UsersRefusal};
 use prost::Message as _;
 
 use super::consent::ConsentState;
@@ -105,7 +105,7 @@ pub(in crate::users) fn skip_damaged<T>(
 }
 
 /// The outcome of a command that was applied.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct CommandOutcome {
     /// The number of new events, or of those that an expiry has deleted.
     pub accepted: u32,
@@ -121,6 +121,8 @@ pub struct CommandOutcome {
     pub is_unfinished: bool,
     /// The number of unreadable buckets that an expiry has deleted.
     pub damaged: u32,
+    /// The purchases that were taken back, as far as a day's revenue has them.
+    pub refunds: Vec<EventRow>,
     /// The consent after a command that changes it.
     pub consent: Option<ConsentState>,
 }
@@ -147,6 +149,7 @@ impl CommandOutcome {
             unmatched: outcome.unmatched,
             is_unfinished: outcome.is_unfinished,
             damaged: outcome.damaged,
+            refunds: outcome.refunds,
             consent: consent.map_err(|e| CommandRefusal::malformed(e.to_string()))?,
         })
     }

@@ -240,6 +240,9 @@ mod tests {
             position: None,
             order: None,
             undo: None,
+            sale: None,
+            item_kind: None,
+            is_by_order: false,
         }
     }
 

@@ -4,7 +4,8 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, TallyRow, TombstoneRow,
+    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, TallyRow,
+    TombstoneRow,
 };
 
 use super::row_cipher::decode_row;
@@ -17,6 +18,8 @@ pub const ROW_BYTES_MAX: usize = 60 << 10;
 /// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
 /// of the item chooses the part.
 pub const BLOCK_PARTS: u8 = 32;
+/// The mark of an old order stays this long, so that an import that broke off can go on.
+const ORDER_MARK_DAYS_MIN: i64 = 7;
 
 /// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
 /// the user's key comes next (32 bytes).
@@ -82,11 +85,20 @@ pub enum UsersRowKind {
     Statement = b'g',
     /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
     Learning = b'l',
+    /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
+    KindCounter = b'K',
+    /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
+    /// group has them.
+    OrderMark = b'O',
+    /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
+    OrderSpan = b'S',
+    /// day, `ListLabel` -> `RevenueRow`, in plain text: it adds up purchases, and names no user.
+    Revenue = b'R',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 29] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -112,6 +124,10 @@ impl UsersRowKind {
         Self::Census,
         Self::Statement,
         Self::Learning,
+        Self::KindCounter,
+        Self::OrderMark,
+        Self::OrderSpan,
+        Self::Revenue,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -142,6 +158,10 @@ impl UsersRowKind {
             | Self::Census
             | Self::Statement
             | Self::Learning
+            | Self::KindCounter
+            | Self::OrderMark
+            | Self::OrderSpan
+            | Self::Revenue
             | Self::Scan => false,
         }
     }
@@ -228,6 +248,19 @@ pub(in crate::users) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
     Some([ItemId::new(one).ok()?, ItemId::new(other).ok()?])
 }
 
+/// Returns the key of the counter of one kind of items, or of a pair of kinds.
+pub(in crate::users) fn kind_key(kinds: &[u64]) -> Vec<u8> {
+    let mut parts = Vec::from_iter(kinds.iter().map(|kind| kind.to_be_bytes()));
+    parts.sort_unstable();
+    UsersRowKind::KindCounter.named_key(parts.as_flattened())
+}
+
+/// Returns the kinds of such a key.
+pub(in crate::users) fn kind_key_to_kinds(key: &[u8]) -> Option<Vec<u64>> {
+    let (parts, _) = UsersRowKind::KindCounter.strip_prefix(key)?.as_chunks();
+    Some(parts.iter().copied().map(u64::from_be_bytes).collect())
+}
+
 /// A message that is the root of a row and carries its version.
 pub(in crate::users) trait VersionedRow: prost::Message + Default {
     /// The name of the row in error messages.
@@ -272,6 +305,9 @@ roots! {
     CensusRow: "a cell of the census",
     OrderedStatement: "a statement",
     HomeLearning: "the row of learning",
+    OrderMarkRow: "the mark of an order",
+    OrderSpanRow: "the span of orders",
+    RevenueRow: "a cell of revenue",
 }
 
 /// Returns whether a row that belongs to no living user is past its time.
@@ -284,8 +320,11 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
         Some(UsersRowKind::Erasure) => {
             decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
         }
-        Some(UsersRowKind::Counter | UsersRowKind::Pair) => decode_row(value)
-            .is_ok_and(|row: CounterRow| row.people == 0 && row.at_ms < limits.counters_before_ms),
+        Some(UsersRowKind::Counter | UsersRowKind::Pair | UsersRowKind::KindCounter) => {
+            decode_row(value).is_ok_and(|row: CounterRow| {
+                row.people == 0 && row.at_ms < limits.counters_before_ms
+            })
+        }
         Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
         }),
@@ -299,6 +338,15 @@ pub(in crate::users) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire
         Some(UsersRowKind::Census) => decode_row(value).is_ok_and(|row: CensusRow| {
             let last_day = *day_to_month(row.label.unwrap_or_default().day).end();
             i64::from(last_day) * DAY_MS < limits.traces_before_ms
+        }),
+        Some(kind @ UsersRowKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
+            i64::from(*day_to_month(day).end()) * DAY_MS < limits.counters_before_ms
+        }),
+        // `heads_before_ms` is the time of the scan.
+        Some(UsersRowKind::OrderMark) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
+            (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
+                && (i64::from(row.marked_day) + ORDER_MARK_DAYS_MIN) * DAY_MS
+                    < limits.heads_before_ms
         }),
         _ => false,
     }

@@ -1,7 +1,9 @@
 //! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
 
-use bailiwick_core::report::{CensusCell, ItemSketch, MeanEstimate, PeopleSketch, Tally};
-use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, TallyRow};
+use bailiwick_core::report::{
+    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally,
+};
+use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, RevenueRow, TallyRow};
 use prost::Message as _;
 
 use super::schema::{FORMAT, UsersRowKind};
@@ -36,14 +38,54 @@ impl StoredTally {
     }
 }
 
+/// The cells in which a list counts.
+pub(crate) struct ListCells {
+    pub(crate) of_day: ListLabel,
+    pub(crate) of_experiment: Option<ListLabel>,
+}
+
+/// Returns the cells of a list's counts.
+pub(crate) fn label_to_cells(label: &ListLabel) -> ListCells {
+    let ListLabel { variant, purpose, age_band, experiment, is_control, .. } = *label;
+    let cell =
+        ListLabel { row: label.row.clone(), place: label.place.clone(), ..Default::default() };
+    ListCells {
+        of_experiment: (experiment != 0).then(|| ListLabel {
+            age_band,
+            experiment,
+            is_control,
+            ..cell.clone()
+        }),
+        of_day: ListLabel { variant, purpose, ..cell },
+    }
+}
+
+/// Returns the cells of a list's revenue. An experiment's has no place and no age band.
+pub(crate) fn label_to_revenue_cells(label: &ListLabel, currency: &str) -> ListCells {
+    let ListCells { of_day, of_experiment } = label_to_cells(label);
+    let priced = |cell| ListLabel { currency: currency.to_owned(), ..cell };
+    let whole_arm = |cell| priced(ListLabel { place: String::new(), age_band: 0, ..cell });
+    ListCells { of_day: priced(of_day), of_experiment: of_experiment.map(whole_arm) }
+}
+
+pub(in crate::users) fn row_to_revenue(row: RevenueRow) -> RevenueTally {
+    let buyers = PeopleSketch(row.buyers.try_into().unwrap_or_default());
+    RevenueTally { amounts: row.amounts, purchases: row.purchases, buyers }
+}
+
+pub(in crate::users) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
+    let RevenueTally { amounts, purchases, buyers } = tally;
+    RevenueRow { format: FORMAT, amounts, purchases, buyers: buyers.0.into() }
+}
+
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.
 pub(in crate::users) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
     UsersRowKind::Tally.day_key(day, &cell.encode_to_vec())
 }
 
 /// Returns the cell of a key, with its day.
-pub(in crate::users) fn tally_key_to_cell(key: &[u8]) -> Option<ListLabel> {
-    let (day, cell) = UsersRowKind::Tally.read_day_part(key)?;
+pub(in crate::users) fn key_to_cell(kind: UsersRowKind, key: &[u8]) -> Option<ListLabel> {
+    let (day, cell) = kind.read_day_part(key)?;
     Some(ListLabel { day, ..ListLabel::decode(cell).ok()? })
 }
 

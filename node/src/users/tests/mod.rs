@@ -21,6 +21,7 @@ use crate::crypto::SealError;
 mod anonymous_events;
 mod erasure;
 mod log_versions;
+mod orders;
 mod person;
 mod properties;
 mod retention;

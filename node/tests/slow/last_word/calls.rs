@@ -81,6 +81,9 @@ impl Life<'_> {
             position: None,
             order: None,
             undo: None,
+            sale: None,
+            item_kind: None,
+            is_by_order: false,
         };
         let request_facts = StoredRequestFacts {
             home: call.home.1.parse().unwrap(),

@@ -3,49 +3,69 @@
 use bailiwick_proto::v1::{ExperimentReport, ExperimentResult, Lift};
 use maud::{Markup, html};
 
+use super::numbers::format_count;
 use super::plots::render_interval;
 use crate::console::parts::{render_panel, render_state, render_table};
 use crate::console::text::reveal_controls;
 
 const COLUMNS: [&str; 4] =
-    ["Users", "Lists, main and control", "Clicks a list", "Purchases a list"];
+    ["Users", "Clicks a list", "Purchases a list", "Lists, main and control"];
 
 fn render_lift(lift: Option<&Lift>) -> Markup {
     let percent = |share: f64| format!("{:+.1} %", 100.0 * share);
-    html! { td { @if let Some(lift) = lift {
-        (render_interval(lift)) (percent(lift.estimate)) " " (render_state(&lift.verdict))
+    html! { @if let Some(lift) = lift {
+        b { (percent(lift.estimate)) } " " (render_state(&lift.verdict)) (render_interval(lift))
         small { (percent(lift.low)) " to " (percent(lift.high)) }
-    } @else { span.muted { "too few" } } } }
+    } @else { span.muted { "too few" } } }
 }
 
-fn render_result(name: &str, result: &ExperimentResult) -> Markup {
+fn format_lists(result: &ExperimentResult) -> String {
     let [main, control] =
         [&result.main, &result.control].map(|arm| arm.as_ref().map_or(0, |arm| arm.lists));
+    format!("{} and {}", format_count(main), format_count(control))
+}
+
+fn render_group(name: &str, result: &ExperimentResult) -> Markup {
     html! { tr {
         th scope="row" { (name) (result.group()) }
-        td { (main) " and " (control) }
-        (render_lift(result.clicks.as_ref()))
-        (render_lift(result.purchases.as_ref()))
+        td { (render_lift(result.clicks.as_ref())) }
+        td { (render_lift(result.purchases.as_ref())) }
+        td { (format_lists(result)) }
+    } }
+}
+
+fn render_measures(result: &ExperimentResult) -> Markup {
+    html! { dl.measures {
+        div { dt { "Clicks a list" } dd { (render_lift(result.clicks.as_ref())) } }
+        div { dt { "Purchases a list" } dd { (render_lift(result.purchases.as_ref())) } }
+        @for lift in &result.revenue {
+            div { dt { "Revenue a list, " (lift.currency()) } dd { (render_lift(Some(lift))) } }
+        }
     } }
 }
 
 pub(super) fn render_experiment(experiment: &ExperimentReport) -> Markup {
-    let since = experiment.from.as_ref().map(|from| format!(", {from} to {}", experiment.until()));
-    let title =
-        format!("Experiment on {}{}", reveal_controls(&experiment.row), since.unwrap_or_default());
+    let title = format!("Experiment on {}", reveal_controls(&experiment.row));
     render_panel(
         &title,
         html! {
             p.muted {
                 (render_state(if experiment.is_running { "active" } else { "ended" }))
-                " The gain of the row over its control arm. Each 95 % interval holds however often you look."
+                @if experiment.is_running {
+                    " The gain of " code { (experiment.main_kind()) } " over the control " code { (experiment.control_kind()) }
+                } @else { " The gain of the row over its control" }
+                @if let Some(from) = &experiment.from { ", " (from) " to " (experiment.until()) }
+                ". Each 95 % interval holds however often you look."
             }
             @if let Some(result) = &experiment.result {
-                (render_table(&title, &COLUMNS, html! {
-                    (render_result("All", result))
-                    @for place in &experiment.places { (render_result("Place ", place)) }
-                    @for age in &experiment.age_bands { (render_result("Age ", age)) }
-                }))
+                (render_measures(result))
+                details {
+                    summary { (format_lists(result)) " lists, by place and age" }
+                    (render_table(&title, &COLUMNS, html! {
+                        @for place in &experiment.places { (render_group("Place ", place)) }
+                        @for age in &experiment.age_bands { (render_group("Age ", age)) }
+                    }))
+                }
             } @else { p { "An arm has too few people so far." } }
         },
     )

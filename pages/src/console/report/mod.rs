@@ -1,20 +1,22 @@
 //! The report: what users saw, opened and bought, and the experiments.
 
 mod experiments;
+mod numbers;
 pub(super) mod plots;
 
 use bailiwick_proto::v1::{Report, ReportLine};
 use maud::{Markup, html};
 
 use self::experiments::render_experiment;
+use self::numbers::{format_count, render_revenue};
 use self::plots::{render_bar, render_days};
 use super::parts::{render_intro, render_named_variant, render_panel, render_table};
 use super::text::reveal_controls;
 use super::{PageQuery, StaffView};
 
 const PERIODS: [&str; 4] = ["7", "30", "90", "180"];
-const COUNT_COLUMNS: [&str; 5] =
-    ["Lists", "Impressions", "Clicks", "Purchases", "Clicks per 100 lists"];
+const COUNT_COLUMNS: [&str; 6] =
+    ["Revenue", "Clicks per 100 lists", "Purchases", "Clicks", "Impressions", "Lists"];
 
 /// Returns the clicks that 100 lists get.
 fn click_rate(line: &ReportLine) -> f64 {
@@ -25,31 +27,56 @@ fn render_lines(title: &str, lines: &[ReportLine], name: fn(&ReportLine) -> Mark
     let best = lines.iter().map(click_rate).fold(0.0, f64::max);
     let rows = html! { @for line in lines { tr {
         th scope="row" { (name(line)) }
-        @for count in [line.lists, line.impressions, line.clicks, line.purchases] { td { (count) } }
+        td { (render_revenue(&line.revenue)) }
         td { (render_bar(click_rate(line), best)) (format!("{:.1}", click_rate(line))) }
+        @for count in [line.purchases, line.clicks, line.impressions, line.lists] { td { (format_count(count)) } }
     } } };
-    render_table(title, &Vec::from_iter([title].into_iter().chain(COUNT_COLUMNS)), rows)
+    html! { .sums { (render_table(title, &Vec::from_iter([title].into_iter().chain(COUNT_COLUMNS)), rows)) } }
+}
+
+fn name_row(line: &ReportLine) -> Markup {
+    html! { (reveal_controls(line.row())) @if let Some(purpose) = line.purpose.as_ref().filter(|it| *it != line.row()) { small { (purpose) } } }
+}
+
+/// The pack `EU` stands for the member states without a pack of their own.
+fn name_place(line: &ReportLine) -> Markup {
+    html! { @if line.place() == "EU" { "Rest of the EU" } @else { (line.place()) } }
+}
+
+fn render_months(months: &[ReportLine]) -> Markup {
+    let rows = html! { @for line in months { tr {
+        th scope="row" { (line.month()) } td { (render_revenue(&line.revenue)) }
+    } } };
+    render_panel(
+        "Revenue of the days with few buyers",
+        render_table("Months", &["Month", "Revenue"], rows),
+    )
 }
 
 fn render_figures(report: &Report, query: &PageQuery) -> Markup {
     let name_variant = |line: &ReportLine| render_named_variant(line.variant());
     html! {
         .thirds {
-            (render_days("Impressions", report, |line| line.impressions))
-            (render_days("Clicks", report, |line| line.clicks))
+            @for currency in report.revenue.keys().filter(|own| report.days.iter().any(|line| line.revenue.contains_key(*own))) {
+                (render_days(&format!("Revenue, {currency}"), report, |line| line.revenue.get(currency).map_or(0, |amount| amount.round() as u64)))
+            }
             (render_days("Purchases", report, |line| line.purchases))
+            (render_days("Clicks", report, |line| line.clicks))
+            @if report.revenue.is_empty() { (render_days("Impressions", report, |line| line.impressions)) }
         }
+        @for experiment in &report.experiments { (render_experiment(experiment)) }
+        @if !report.months.is_empty() { (render_months(&report.months)) }
         @if query.get("row").is_none_or(String::is_empty) {
-            (render_panel("By row", render_lines("Row", &report.rows, |line| html! { (reveal_controls(line.row())) })))
+            (render_panel("By row", render_lines("Row", &report.rows, name_row)))
         }
         (render_panel("By variant", html! {
             p.muted {
                 "Users who refuse get a less personal variant, as guests do. The gap between the variants estimates what "
-                "a refusal costs. These users differ in other ways too, so only an experiment proves a cause."
+                "a refusal costs. These users differ in other ways too, so only an experiment proves a cause. Mails are left out."
             }
             (render_lines("Variant", &report.variants, name_variant))
         }))
-        (render_panel("By place", render_lines("Place", &report.places, |line| html! { (line.place()) })))
+        (render_panel("By place", render_lines("Place", &report.places, name_place)))
         details { summary { "Each day" } (render_lines("Day", &report.days, |line| html! { (line.day()) })) }
     }
 }
@@ -65,18 +92,24 @@ pub fn render_report(view: &StaffView, report: &Report, query: &PageQuery) -> St
                 (report.k_min) " people. Smaller groups are joined as (other)." },
         ))
         #report {
+            @if report.is_made_up {
+                p.alert.calm { b { "These figures are made up." } " They are those of a simulated shop. " a href="?made_up=false" { "Show your own" } }
+            }
             form {
                 label { "Days " select name="days" { @for period in PERIODS { option selected[period == days] { (period) } } } }
                 label { "Row " input name="row" value=[query.get("row")] placeholder="all"; }
                 button.button { "Show" }
+                @if !report.is_made_up { a href="?made_up=true" { "See a made-up month" } }
             }
             @if report.incomplete_days > 0 {
-                p.alert.calm { "Days on which some users are left out, since they were too few: " (report.incomplete_days) "." }
+                p.alert.calm { "On " (report.incomplete_days) " of these days, some lists had too few people to be shown." }
             }
-            @if report.days.is_empty() {
-                p.alert.calm { "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list." }
+            @if report.days.is_empty() && report.months.is_empty() {
+                p.alert.calm {
+                    "There is nothing to show yet. A day counts once " (report.k_min) " people have got a list."
+                }
+                @for experiment in &report.experiments { (render_experiment(experiment)) }
             } @else { (render_figures(report, query)) }
-            @for experiment in &report.experiments { (render_experiment(experiment)) }
         }
     })
 }

@@ -4,12 +4,17 @@ use bailiwick_proto::v1::{Lift, Report, ReportLine};
 use jiff::civil::Date;
 use maud::{Markup, html};
 
+use super::numbers::format_count;
 use crate::console::parts::render_panel;
 
-/// An interval is drawn up to this lift, in both directions.
-const DRAWN_LIFT_MAX: f64 = 0.5;
+/// The lift that is drawn halfway to the edge. No larger one reaches it.
+const HALFWAY_LIFT: f64 = 0.3;
 
-pub(super) fn render_days(title: &str, report: &Report, count: fn(&ReportLine) -> u64) -> Markup {
+pub(super) fn render_days(
+    title: &str,
+    report: &Report,
+    count: impl Fn(&ReportLine) -> u64,
+) -> Markup {
     let days = Vec::from_iter(report.days.iter().map(|line| (line.day(), count(line))));
     render_columns(title, [&report.from, &report.until], &days)
 }
@@ -27,7 +32,7 @@ pub(in crate::console) fn render_columns(
     render_panel(
         title,
         html! {
-            p.total { (counts.sum::<u64>()) " " small { "at most " (peak) " a day" } }
+            p.total { (format_count(counts.sum())) " " small { "at most " (format_count(peak)) " a day" } }
             svg.days viewBox={ "0 0 " (number(until) + 1) " 100" } preserveAspectRatio="none" aria-hidden="true" {
                 @for (day, count) in days {
                     @let height = 100.0 * *count as f64 / peak.max(1) as f64;
@@ -49,7 +54,7 @@ pub(in crate::console) fn render_bar(value: f64, value_max: f64) -> Markup {
 /// Renders an interval around its estimate, beside a line at 0.
 pub(super) fn render_interval(lift: &Lift) -> Markup {
     let [low, estimate, high] = [lift.low, lift.estimate, lift.high]
-        .map(|lift| 50.0 + 48.0 * (lift / DRAWN_LIFT_MAX).clamp(-1.0, 1.0));
+        .map(|lift| 50.0 + 48.0 * lift / (lift.abs() + HALFWAY_LIFT));
     html! { svg.bar viewBox="0 0 100 10" aria-hidden="true" {
         rect.zero x="49.5" width="1" height="10" {}
         rect x=(low) y="4" width=(high - low) height="2" {}

@@ -41,6 +41,10 @@ impl TextFeature {
         Self(hash_text(text) << 4 | kind as u64)
     }
 
+    pub(super) fn to_bits(self) -> u64 {
+        self.0
+    }
+
     pub(super) fn is_of(self, kind: FeatureKind) -> bool {
         self.0 & 15 == kind as u64
     }

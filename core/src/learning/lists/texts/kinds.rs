@@ -11,6 +11,9 @@ const FEATURE_WEIGHTS: [(FeatureKind, f32); 3] =
     [(FeatureKind::Type, 1.0), (FeatureKind::Category, 0.7), (FeatureKind::HeadWord, 0.3)];
 /// The most items of one feature that a search looks at.
 const FEATURE_ITEMS_MAX: usize = 5000;
+/// The fewest items of a category whose titles must end alike to make a kind, and the most that are looked at.
+const SHELF_ITEMS_MIN: usize = 3;
+const SAMPLED_NAMESAKES_MAX: usize = 20;
 
 /// The kinds of a few items.
 pub struct ItemKinds<'a> {
@@ -36,6 +39,32 @@ impl TextIndex {
             }
         }
         ItemKinds { index: self, kinds }
+    }
+
+    /// Returns the hash of the one name under which orders count an item. That is its type, unless nearly all items have
+    /// it. Else it is the last word of its title, if that names a part of its category. Else it is its smallest category.
+    #[must_use]
+    pub fn name_kind(&self, item: u32) -> Option<u64> {
+        let own = &self.items.get(item as usize)?.features;
+        let find_rarest = |kind| {
+            let features = own.iter().copied().filter(move |feature| feature.is_of(kind));
+            features.min_by_key(|feature| self.items_of(*feature).len())
+        };
+        let is_telling =
+            |name: &TextFeature| 10 * self.items_of(*name).len() < 9 * self.described_count;
+        let category = find_rarest(FeatureKind::Category);
+        let is_shelf = |word: &TextFeature| {
+            let namesakes = self.items_of(*word).iter().take(SAMPLED_NAMESAKES_MAX);
+            let is_inside = |other: &&u32| {
+                let other = self.items.get(**other as usize);
+                other.is_some_and(|other| category.is_none_or(|category| other.has(category)))
+            };
+            let inside = namesakes.clone().filter(is_inside).count();
+            inside >= SHELF_ITEMS_MIN && 5 * inside >= 4 * namesakes.count()
+        };
+        let name = find_rarest(FeatureKind::Type).filter(is_telling);
+        let name = name.or_else(|| find_rarest(FeatureKind::HeadWord).filter(is_shelf));
+        name.or(category.filter(is_telling)).map(TextFeature::to_bits)
     }
 
     fn share_features(&self, item: u32) -> Vec<(TextFeature, f32)> {

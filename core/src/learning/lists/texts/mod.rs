@@ -285,6 +285,22 @@ mod tests {
     }
 
     #[test]
+    fn orders_count_an_item_under_its_shelf_and_not_under_its_model_s_name() {
+        let kinds = |titles: [(&str, &str); 7]| {
+            let items = titles.map(|(title, category)| book(title, "", category));
+            let index = TextIndex::default().with_items(items.iter().map(Some));
+            [1, 3, 6].map(|item| index.name_kind(item) == index.name_kind(0))
+        };
+        let sleep = |title| (title, "sleep");
+        let [a, b, c, d, e, f] =
+            ["Pika Bag", "Cove Bag", "Dune Bag", "Pika Pad", "Cove Pad", "Dune Pad"].map(sleep);
+        assert_eq!(kinds([a, b, c, d, e, f, ("Pika Pot", "cook")]), [true, false, false]);
+        let [a, b, c, d] = ["Bag Pika", "Bag Cove", "Bag Dune", "Pad Pika"].map(sleep);
+        let [e, f, g] = ["Pot Pika", "Pan Pika", "Mug Pika"].map(|title| (title, "cook"));
+        assert_eq!(kinds([a, b, c, d, e, f, g]), [true, true, false]);
+    }
+
+    #[test]
     fn a_query_finds_plurals_and_short_words_and_prefers_all_its_words() {
         let index = outdoor_shop(|_| "camping".to_owned());
         let find = |query| {

@@ -1,0 +1,61 @@
+//! The kinds that people buy with the seeds, by the domain's rough counts of orders.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::learning::RoughCounts;
+use bailiwick_core::ranking::RowId;
+
+use crate::recommend::evidence::Evidence;
+use crate::recommend::seeds::SeedItems;
+
+/// The share of its kind's score that an item needs its own sales for. It orders the items of one kind.
+const SALES_SHARE: f32 = 0.1;
+/// An item with this many users gets half of that share.
+const HALF_SALES_USERS: f32 = 10.0;
+/// A kind that is bought with the seeds this much less often than the first one is mere chance.
+const KIND_SHARE_MIN: f32 = 0.05;
+
+/// The kinds that complete the seeds.
+pub(super) struct CountedComplements<'a> {
+    evidence: &'a Evidence<'a>,
+    rough: &'a RoughCounts,
+    /// The share of each kind. The first has 1.
+    shares: BTreeMap<u32, f32>,
+}
+
+impl<'a> CountedComplements<'a> {
+    /// Returns `None` if no pair of kinds has enough buyers. Each seed has the same say, however well it sells.
+    pub(super) fn from_seeds(evidence: &'a Evidence<'a>, seeds: &SeedItems) -> Option<Self> {
+        let (rough, mut shares) = (evidence.rough_counts()?, BTreeMap::<u32, f32>::new());
+        for kind in seeds.items.iter().filter_map(|seed| evidence.kind_of(seed.row)) {
+            let complements = rough.complements_of(kind);
+            let Some((_, most)) = complements.first() else { continue };
+            for (other, count) in complements {
+                *shares.entry(*other).or_default() += count / most;
+            }
+        }
+        let most = shares.values().copied().reduce(f32::max)?;
+        shares.values_mut().for_each(|share| *share /= most);
+        shares.retain(|_, share| *share >= KIND_SHARE_MIN);
+        Some(Self { evidence, rough, shares })
+    }
+
+    pub(super) fn score(&self, row: RowId) -> Option<f32> {
+        let item = self.evidence.lists?.row_to_number(row)?;
+        let (share, users) =
+            (self.shares.get(&self.rough.kind_of(item)?)?, self.rough.count_users(item) as f32);
+        Some(share * (1.0 - SALES_SHARE * HALF_SALES_USERS / (users + HALF_SALES_USERS)))
+    }
+
+    /// Returns about `wanted` rows that `shown` accepts: the best sellers of each kind, by its share.
+    pub(super) fn top_rows(&self, wanted: usize, shown: impl Fn(RowId) -> bool) -> Vec<RowId> {
+        let (total, mut rows) = (self.shares.values().sum::<f32>(), Vec::new());
+        for (kind, share) in &self.shares {
+            let items = self.rough.items_of(*kind).iter();
+            let own = items.filter_map(|item| self.evidence.lists?.number_to_row(*item));
+            let count = ((wanted as f32 * share / total) as usize).max(1);
+            rows.extend(own.filter(|row| shown(*row)).take(count));
+        }
+        rows
+    }
+}

@@ -1,0 +1,61 @@
+//! Books the prices of purchases to the lists that led to them, and takes refunds back.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::limits;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::{EventRow, RevenueChange};
+use bailiwick_raft::types::LogVersion;
+
+use super::from_abroad::error_to_failure;
+use super::{EventService, PendingEvents};
+use crate::users::{decode_anonymous_outcome, retry_time};
+
+impl EventService {
+    /// Books one user's purchases and refunds, each in the group that has the marks of its list.
+    pub(super) async fn book_revenue(
+        &self,
+        pending: &PendingEvents,
+        purchases: &[EventRow],
+        refunds: &[EventRow],
+    ) -> Result<(), Failure> {
+        let (user, mut by_group) = (pending.key.as_bytes(), BTreeMap::<_, Vec<_>>::new());
+        let purchases = purchases.iter().map(|event| (event, false));
+        for (event, is_refund) in purchases.chain(refunds.iter().map(|event| (event, true))) {
+            let Some((id, label)) = self.context.log_id_key.open_id(&event.log_id) else {
+                continue;
+            };
+            by_group.entry(self.choose_group(&id)).or_default().push(RevenueChange {
+                label: Some(label),
+                sale: event.sale.clone(),
+                is_refund,
+                buyer: user.last_chunk().copied().map_or(0, u32::from_le_bytes),
+                mark: [user, &[is_refund.into()][..], event.id.as_bytes()].concat(),
+            });
+        }
+        for (group, changes) in by_group {
+            for part in changes.chunks(limits::EVENTS_MAX) {
+                self.propose_revenue(group, part).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn propose_revenue(
+        &self,
+        group: usize,
+        changes: &[RevenueChange],
+    ) -> Result<(), Failure> {
+        let shard = &self.users.shards.shard_at(group, None);
+        shard.group.open().await?;
+        shard.group.require_log_version(LogVersion::THIRTEENTH)?;
+        let now = self.clock_monitor.now()?;
+        let build = |attempt| {
+            shard.builder.record_revenue(shard.group.reader(), changes, retry_time(now, attempt))
+        };
+        let target = (shard, self.context.time_limits.events_timeout);
+        let proposed =
+            self.propose_events_with_retry(target, build, decode_anonymous_outcome).await;
+        proposed.map(drop).map_err(error_to_failure)
+    }
+}

@@ -1,0 +1,149 @@
+//! Orders over several days: each counts once, and its price shows only among many.
+
+use bailiwick_core::time::DAY_MS;
+use bailiwick_node::upkeep::ScanOrder;
+use bailiwick_node::users::read::{GroupCount, read_counts};
+use bailiwick_proto::v1;
+use bailiwick_proto::v1::events_server::Events as _;
+use bailiwick_proto::v1::imports_client::ImportsClient;
+use bailiwick_proto::v1::reports_server::Reports as _;
+
+use crate::retention::pass_days;
+use crate::world::learning::{item, put_items};
+use crate::world::{TestCluster, request};
+
+const NODE: &str = "us-east-1";
+const AT_HOME: (&str, &str) = ("us", "US-CA");
+
+/// Returns the two lines of a customer's order. Every second customer has refused.
+fn build_order(world: &TestCluster, customer: usize, days_ago: i64) -> [v1::ImportedEvent; 2] {
+    let at = jiff::Timestamp::from_millisecond(world.clock()().0 - days_ago * DAY_MS).unwrap();
+    [0, 1].map(|number| v1::ImportedEvent {
+        person: format!("c{customer}"),
+        age_band: Some("18+".into()),
+        consent: Some(if customer.is_multiple_of(2) { "granted" } else { "refused" }.into()),
+        id: format!("import-{days_ago}-{number}"),
+        item: item(number),
+        kind: "purchase".into(),
+        at: Some(at.to_string()),
+        order: Some(format!("{customer}-{days_ago}")),
+        ..Default::default()
+    })
+}
+
+/// Returns the numbers of linked, counted and repeated rows.
+async fn import(world: &TestCluster, rows: &[v1::ImportedEvent]) -> [u32; 3] {
+    let mut client = ImportsClient::new(world.services(NODE).build_routes());
+    let rows = futures::stream::iter(rows.to_vec());
+    let answer = client.events(request(world.caller("shop", "US-CA", "import"), rows)).await;
+    let answer = answer.unwrap().into_inner();
+    assert_eq!(answer.left_out, []);
+    [answer.linked, answer.counted, answer.duplicates]
+}
+
+async fn send(world: &TestCluster, user: &str, event: v1::Event) -> v1::RecordEventsResponse {
+    let message = v1::RecordEventsRequest { events: vec![event], receipt: None };
+    let call = request(world.caller(user, "US-CA", "events"), message);
+    world.services(NODE).events.record(call).await.unwrap().into_inner()
+}
+
+fn list_counts(world: &TestCluster) -> Vec<GroupCount> {
+    let groups = world.components(NODE).groups.users_groups();
+    let counts = groups.map(|group| read_counts(&group.reader().clone().into()).unwrap());
+    let all = counts.flat_map(|counts| {
+        counts.items.into_iter().map(|it| it.1).chain(counts.pairs.into_iter().map(|it| it.1))
+    });
+    all.collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_counts_once_on_whichever_day_and_by_whichever_way_it_comes() {
+    let world = TestCluster::with_one_node().await;
+    put_items(&world, 0..2).await;
+    let mut file = Vec::from_iter(
+        (0..6)
+            .flat_map(|customer| [1, 300].map(|days| build_order(&world, customer, days)))
+            .flatten(),
+    );
+    assert_eq!(import(&world, &file).await, [6, 18, 0], "old orders are only counted");
+
+    // The shop's page knows this customer under another id than its export does.
+    let order = build_order(&world, 6, 0);
+    for line in &order {
+        let (id, item, kind) = (line.item.clone(), line.item.clone(), line.kind.clone());
+        let event = v1::Event { id, item, kind, order: Some("#6-0".into()), ..Default::default() };
+        assert_eq!(send(&world, "guest", event).await.accepted, 1);
+    }
+    file.extend(order);
+    let counts = list_counts(&world);
+    for days in [0, 1, 1, 20] {
+        pass_days(&world, days).await;
+        world.services(NODE).operator.upkeep.expire(ScanOrder::NowByThisClock).await.unwrap();
+        assert_eq!(import(&world, &file).await, [0, 0, 26]);
+        assert_eq!(list_counts(&world), counts);
+    }
+    assert_eq!(import(&world, &build_order(&world, 7, 400)).await, [0, 2, 0], "it reaches further");
+
+    for customer in [1, 3, 5] {
+        world.put_person(&format!("c{customer}"), AT_HOME, &["uncounted".to_owned()]).await;
+    }
+    for row in &mut file {
+        row.consent = Some("granted".into());
+    }
+    let counts = list_counts(&world);
+    assert_eq!(
+        import(&world, &file[..24]).await,
+        [6, 0, 18],
+        "a later consent links what was counted"
+    );
+    assert_eq!(list_counts(&world), counts);
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revenue_shows_on_the_next_day_and_a_refund_takes_its_part_back() {
+    let world = TestCluster::with_one_node().await;
+    put_items(&world, 0..2).await;
+    let read_revenue = || async {
+        let call = request(world.caller("audrey", "US-CA", "reports:read"), Default::default());
+        Vec::from_iter(world.services(NODE).events.get(call).await.unwrap().into_inner().revenue)
+    };
+    for customer in 0..30 {
+        let name = format!("c{customer}");
+        world.put_person(&name, AT_HOME, &[item(1)]).await;
+        let list = world.recommend(&name, AT_HOME).await;
+        for id in ["first", "reloaded"] {
+            let event = v1::Event {
+                id: id.into(),
+                item: item(0),
+                kind: "purchase".into(),
+                order: Some(customer.to_string()),
+                log_id: list.decision.as_ref().map(|decision| decision.log_id.clone()),
+                price: Some(19.9),
+                quantity: Some(2),
+                currency: Some(if customer == 0 { "CAD" } else { "USD" }.into()),
+                ..Default::default()
+            };
+            send(&world, &name, event).await;
+        }
+    }
+    assert_eq!(read_revenue().await, []);
+    pass_days(&world, 1).await;
+    assert_eq!(
+        read_revenue().await,
+        [("USD".to_owned(), 1154.2)],
+        "one buyer's dollars stay hidden"
+    );
+    let refund = v1::Event {
+        id: "refund".into(),
+        item: item(0),
+        kind: "undo".into(),
+        of: Some("purchase".into()),
+        ..Default::default()
+    };
+    for _ in 0..2 {
+        send(&world, "c1", refund.clone()).await;
+    }
+    assert_eq!(read_revenue().await, [("USD".to_owned(), 1114.4)]);
+    world.stop().await;
+}
