@@ -22,10 +22,16 @@ use super::sources::{
 const GUEST_SHARE: f32 = 0.2;
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
-/// Among complements, the nth item of one kind keeps `n^-REPEAT_EXPONENT` of its fits. So kinds take turns.
+/// The least score of its kind with which an item takes turns. Weaker kinds come with the seeds by chance.
+const COMPLEMENT_SCORE_MIN: f32 = 0.12;
+/// An item with a smaller factor is of a kind that the cart has already.
+const COMPLEMENT_FACTOR_MIN: f32 = 0.2;
+/// The claim of the nth item of one kind is `n^-REPEAT_EXPONENT` of its fit. So kinds take turns.
 const REPEAT_EXPONENT: f32 = 1.5;
-/// The further factor of an item whose kind has half of the slate already.
+/// The further factor of a claim whose kind has half of the slate already.
 const CROWDED_FACTOR: f32 = 0.05;
+/// Each turn scores this share of the one before, so that equal fits keep the order of their turns.
+const TURN_FACTOR: f32 = 0.98;
 
 impl RankingPlan<'_> {
     pub(super) fn build_scorer(&self, blends: &Blends) -> BlendScorer<'_> {
@@ -79,10 +85,19 @@ impl RankingPlan<'_> {
             fit_count: fits.len(),
             limit: 0,
             can_fill: true,
-            repeat_factors: OnceCell::new(),
+            turn_factors: OnceCell::new(),
             parameters: fits.into_iter().chain(others).chain(again).collect(),
         }
     }
+}
+
+/// A candidate of a kind that completes the seeds.
+struct Complement {
+    row: RowId,
+    kind: u32,
+    fit: f32,
+    /// The fit, less for each better item of its kind.
+    claim: f32,
 }
 
 /// Adds the weighted scores of the sources. The fits of a stale item count less.
@@ -95,7 +110,7 @@ pub(super) struct BlendScorer<'a> {
     limit: u32,
     /// Whether the slate may have items that no data speak for.
     can_fill: bool,
-    repeat_factors: OnceCell<BTreeMap<RowId, f32>>,
+    turn_factors: OnceCell<BTreeMap<RowId, f32>>,
 }
 
 impl BlendScorer<'_> {
@@ -107,21 +122,42 @@ impl BlendScorer<'_> {
         Self { limit: request.query.limit, can_fill: row.can_fill(request), ..self }
     }
 
-    /// Returns the factor of each candidate by its place among those of its kind.
-    fn weigh_repeats(&self, candidates: &[Candidate]) -> BTreeMap<RowId, f32> {
-        let evidence = self.plan.evidence;
-        let id_of = |row| evidence.catalog.metadata(row).map(|item| item.id.stable_hash());
-        let mut ranked = Vec::from_iter(candidates.iter().map(|it| (it.row, self.score(it))));
-        ranked.sort_by(|a, b| b.1.total_cmp(&a.1).then_with(|| id_of(a.0).cmp(&id_of(b.0))));
-        let mut counts = BTreeMap::<u32, u32>::new();
-        let weigh = |(row, _)| {
-            let place = counts.entry(evidence.kind_of(row)?).or_default();
-            *place += 1;
-            let is_crowded = *place > self.limit.div_ceil(2).max(2);
-            let factor = (*place as f32).powf(-REPEAT_EXPONENT);
-            Some((row, if is_crowded { CROWDED_FACTOR * factor } else { factor }))
+    /// Returns the kind and the sum of the fits, for a candidate that completes the seeds.
+    fn weigh_complement(&self, candidate: &Candidate) -> Option<(u32, f32)> {
+        let (row, scores) = (candidate.row, &candidate.source_scores);
+        let of_kind = scores.iter().find(|score| score.source == KindSource::COMPLETING)?;
+        let is_complement = of_kind.score >= COMPLEMENT_SCORE_MIN
+            && self.plan.kinship.as_ref()?.fit_factor(row) >= COMPLEMENT_FACTOR_MIN;
+        let rest: f32 = scores.iter().map(|score| self.weigh(score, 0.0)).sum();
+        let fit = self.score(candidate) - rest;
+        (is_complement && fit > 0.0).then_some((self.plan.evidence.kind_of(row)?, fit))
+    }
+
+    /// Returns the factors that let the kinds of complements take turns. The complements only swap their scores, so
+    /// no other item gains by it.
+    fn weigh_turns(&self, candidates: &[Candidate]) -> BTreeMap<RowId, f32> {
+        let id_of = |row| self.plan.evidence.catalog.metadata(row).map(|it| it.id.stable_hash());
+        let weigh = |candidate: &Candidate| {
+            let (kind, fit) = self.weigh_complement(candidate)?;
+            Some(Complement { row: candidate.row, kind, fit, claim: fit })
         };
-        ranked.into_iter().filter_map(weigh).collect()
+        let mut turns = Vec::from_iter(candidates.iter().filter_map(weigh));
+        turns.sort_by(|a, b| b.fit.total_cmp(&a.fit).then_with(|| id_of(a.row).cmp(&id_of(b.row))));
+        let fits = Vec::from_iter(turns.iter().map(|turn| turn.fit));
+        let mut counts = BTreeMap::<u32, u32>::new();
+        for turn in &mut turns {
+            let place = counts.entry(turn.kind).or_default();
+            *place += 1;
+            turn.claim *= (*place as f32).powf(-REPEAT_EXPONENT);
+            if *place > self.limit.div_ceil(2).max(2) {
+                turn.claim *= CROWDED_FACTOR;
+            }
+        }
+        turns.sort_by(|a, b| b.claim.total_cmp(&a.claim));
+        let swap = |((turn, fit), place): ((Complement, f32), i32)| {
+            (turn.row, fit * TURN_FACTOR.powi(place) / turn.fit)
+        };
+        turns.into_iter().zip(fits).zip(0..).map(swap).collect()
     }
 
     fn fit_factor(&self, row: RowId) -> f32 {
@@ -129,9 +165,9 @@ impl BlendScorer<'_> {
             return 1.0;
         }
         let by_kind = self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.fit_factor(row));
-        let by_repeat = self.repeat_factors.get().and_then(|all| all.get(&row)).unwrap_or(&1.0);
+        let by_turn = self.turn_factors.get().and_then(|all| all.get(&row)).unwrap_or(&1.0);
         by_kind
-            * by_repeat
+            * by_turn
             * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
     }
 
@@ -160,7 +196,7 @@ impl CandidateScorer for BlendScorer<'_> {
             candidates.retain(|it| it.source_scores.iter().any(|score| is_backing(kind, score)));
         }
         if matches!(kind, RowKind::Together | RowKind::Cart) && self.plan.kinship.is_some() {
-            let _ = self.repeat_factors.set(self.weigh_repeats(candidates));
+            let _ = self.turn_factors.set(self.weigh_turns(candidates));
         }
     }
 

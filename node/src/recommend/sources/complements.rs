@@ -13,7 +13,7 @@ const SALES_SHARE: f32 = 0.1;
 /// An item with this many users gets half of that share.
 const HALF_SALES_USERS: f32 = 10.0;
 /// A kind that is bought with the seeds this much less often than the first one is mere chance.
-const KIND_SHARE_MIN: f32 = 0.05;
+const KIND_SHARE_MIN: f32 = 0.15;
 
 /// The kinds that complete the seeds.
 pub(super) struct CountedComplements<'a> {
