@@ -3,9 +3,9 @@
 //! The core does no IO and reads no clock and no random source. Time, seeds and topology are arguments. So the router
 //! and the node decide the same way, and a decision can be replayed from a log.
 
+pub mod circles;
 pub mod error_kind;
 pub mod ids;
-pub mod learning;
 pub mod limits;
 pub mod math;
 pub mod pinned;
@@ -17,5 +17,5 @@ pub mod ranking;
 pub mod report;
 pub mod rng;
 pub mod routing;
-mod simd;
+pub mod simd;
 pub mod time;

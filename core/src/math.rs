@@ -18,8 +18,10 @@ pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     sums.iter().sum()
 }
 
+/// Returns the Euclidean length.
+#[must_use]
 #[inline(always)]
-pub(crate) fn l2_norm(a: &[f32]) -> f32 {
+pub fn l2_norm(a: &[f32]) -> f32 {
     dot(a, a).sqrt()
 }
 
@@ -39,14 +41,15 @@ pub fn normalize_vector(a: &mut [f32]) -> f32 {
 }
 
 /// The shortest length at which a vector has a meaningful direction.
-pub(crate) const NORM_MIN: f32 = 1e-12;
+pub const NORM_MIN: f32 = 1e-12;
 
 /// Returns e^x with a relative error of at most 2e-7. Below -87 it returns e^-87, and above 88 it returns e^88.
 ///
 /// x is split into n ln 2 + r. The factor e^r is a series about 0, with coefficients fitted to |r| <= ln 2 / 2
 /// (Cephes, Moshier 1989).
+#[must_use]
 #[inline(always)]
-pub(crate) fn fast_exp(x: f32) -> f32 {
+pub fn fast_exp(x: f32) -> f32 {
     // The sum of this and a number below 2^22 has the nearest integer in its last bits.
     const ROUNDER: f32 = 12_582_912.0;
     // ln 2 in two parts. The first part has so few bits that its product with n is exact.

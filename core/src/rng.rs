@@ -114,7 +114,8 @@ fn mix_bits(mut z: u64) -> u64 {
 }
 
 /// Returns a hash that never changes between releases: it chooses the probes of stored models.
-pub(crate) fn hash_text(text: &str) -> u64 {
+#[must_use]
+pub fn hash_text(text: &str) -> u64 {
     text.bytes().map(u64::from).fold(CounterRng::new(0), CounterRng::derive_stream).draw_u64(0)
 }
 

@@ -5,7 +5,7 @@
 #![allow(unsafe_code, reason = "code for wider registers is called where the processor has them")]
 
 /// A computation whose `run` is inlined into a function compiled for wider registers.
-pub(crate) trait SimdKernel {
+pub trait SimdKernel {
     /// The result of the computation.
     type Output;
     /// Runs the computation. Mark it `#[inline(always)]`, or it is compiled for the narrowest registers.
@@ -13,7 +13,7 @@ pub(crate) trait SimdKernel {
 }
 
 /// Runs `kernel` with the widest registers that the processor has.
-pub(crate) fn dispatch<W: SimdKernel>(kernel: W) -> W::Output {
+pub fn dispatch<W: SimdKernel>(kernel: W) -> W::Output {
     #[cfg(target_arch = "x86_64")]
     {
         if std::is_x86_feature_detected!("avx512f") && std::is_x86_feature_detected!("avx512dq") {

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use bailiwick_core::circles::LearningCircles;
 use bailiwick_core::ids::{IdError, ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::learning::LearningCircles;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{
     Consent, ListPurpose, LocalHour, ParseEnumError, PersonalizationToggle, SensitiveConsent,

@@ -6,9 +6,9 @@ use std::path::Path;
 use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
 use bailiwick_client::{ApiClient, ClientError};
 use bailiwick_core::ids::{Issuer, Subject, UnixMillis};
-use bailiwick_core::learning::Matrix;
 use bailiwick_core::limits;
 use bailiwick_core::policy::AgeBand;
+use bailiwick_learning::Matrix;
 use bailiwick_proto::v1;
 
 use super::{BenchArgs, BenchError};

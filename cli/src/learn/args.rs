@@ -1,7 +1,7 @@
 //! The arguments of `bailiwick learn`.
 
 use bailiwick_client::RouterArgs;
-use bailiwick_core::learning::LearningCircles;
+use bailiwick_core::circles::LearningCircles;
 use bailiwick_proto::v1;
 use clap::{Args, Subcommand};
 

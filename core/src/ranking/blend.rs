@@ -1,6 +1,6 @@
 //! The blend: the weight of each kind of evidence in a score. Each domain learns one for each occasion.
 
-use crate::learning::ScoreWeights;
+use crate::ranking::ScoreWeights;
 
 /// The share of its prior weight that a part keeps in any blend.
 const PRIOR_SHARE_MIN: f32 = 0.1;

@@ -171,8 +171,7 @@ fn distance_cost(one: &Blend, other: &Blend) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::learning::ScoreWeights;
-    use crate::ranking::Occasion;
+    use crate::ranking::{Occasion, ScoreWeights};
     use crate::rng::SplitMix64;
 
     /// Returns cases with random scores, in which users take the candidate that `appeal` likes best.

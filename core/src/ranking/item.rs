@@ -6,7 +6,7 @@ use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 
 /// The number of letters of the shortest title word that counts.
-pub(crate) const WORD_LETTERS_MIN: usize = 4;
+pub const WORD_LETTERS_MIN: usize = 4;
 
 /// The number that one node gives an item, without gaps. It differs between nodes and can change at a restart.
 pub type RowId = u32;

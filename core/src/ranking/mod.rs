@@ -16,6 +16,7 @@ mod item;
 mod objectives;
 mod pins;
 mod pipeline;
+mod score_weights;
 mod scorer;
 mod similarity;
 mod slate;
@@ -35,13 +36,14 @@ pub use filter::{
     CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter,
     UnavailableFilter,
 };
-pub(crate) use item::WORD_LETTERS_MIN;
+pub use item::WORD_LETTERS_MIN;
 pub use item::{ItemLookup, ItemMetadata, RowId};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedRow;
 pub use pipeline::{
     RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_items,
 };
+pub use score_weights::ScoreWeights;
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};
 pub use source::{CandidateSource, ROWS_PER_SEARCH_MAX, RowFilter, SourceError};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bailiwick_core::ids::{Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::learning::{InteractionMatrix, Matrix};
+use bailiwick_learning::{InteractionMatrix, Matrix};
 use bailiwick_proto::v1;
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};

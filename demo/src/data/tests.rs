@@ -7,7 +7,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::learn_item_vectors;
+use bailiwick_learning::learn_item_vectors;
 use bailiwick_testkit::data_sets::find_data_sets;
 
 use super::*;

@@ -8,11 +8,11 @@ use bailiwick_client::dev::{DevTokenMinter, StateLayout};
 use bailiwick_client::{ApiClient, ClientError};
 use bailiwick_core::error_kind::ErrorKind::{Overloaded, Unavailable, Uncertain};
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::learn_item_vectors;
 use bailiwick_core::policy::{
     Consent, EventPlacement, PackFile, PackSet, PackSource, PersonalizationToggle, RequestFacts,
     Service, decide_with,
 };
+use bailiwick_learning::learn_item_vectors;
 use bailiwick_node::start::system_clock;
 use bailiwick_proto::v1;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};

@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::{
-    DomainLists, EventTimeline, LearningError, OrderCounts, TimedHistory,
-};
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_learning::{DomainLists, EventTimeline, LearningError, OrderCounts, TimedHistory};
 use clap::Args;
 
 use crate::memory::memory_peak_bytes;

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use bailiwick_core::learning::{DomainBalancing, LearningCircles, TrainingOptions};
+use bailiwick_core::circles::LearningCircles;
+use bailiwick_learning::{DomainBalancing, TrainingOptions};
 use clap::Args;
 
 /// Measure how good and how fair the slates are, on a history in time or on a split data set. By default a real cluster

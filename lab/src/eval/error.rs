@@ -4,9 +4,9 @@ use bailiwick_client::ClientError;
 use bailiwick_client::learning::LearnError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::LearningError;
 use bailiwick_demo::data::DataError;
 use bailiwick_demo::dev::DevError;
+use bailiwick_learning::LearningError;
 
 /// The reason why an evaluation failed.
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,7 @@
 //! The slates of a model that was trained in this process. The scores are those of a cluster, but without its packs.
 
-use bailiwick_core::learning::{CatalogScorer, ScoreWeights, UserItems, top_items};
+use bailiwick_core::ranking::ScoreWeights;
+use bailiwick_learning::{CatalogScorer, UserItems, top_items};
 
 use super::popular::PopularVariant;
 use super::slates::map_parallel;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::learning::top_items;
+use bailiwick_learning::top_items;
 
 use super::EvalError;
 

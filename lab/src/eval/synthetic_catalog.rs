@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::EmbeddingModel;
 use bailiwick_core::ranking::{CategoryDistribution, ItemLookup, ItemMetadata, RowId};
+use bailiwick_learning::EmbeddingModel;
 
 use crate::eval::report::metrics::mean;
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use bailiwick_core::learning::{EmbeddingModel, learn_item_vectors};
+use bailiwick_learning::{EmbeddingModel, learn_item_vectors};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::Value;

@@ -3,12 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bailiwick_core::learning::{
+use bailiwick_core::policy::SupportFloor;
+use bailiwick_core::ranking::ScoreWeights;
+use bailiwick_learning::{
     DomainBalancing, DomainUpdate, EmbeddingModel, HomeNeighbors, InteractionMatrix, ItemSupport,
-    LearningError, Matrix, PopulationStats, QuantizedUpdate, ScoreWeights, TasteGroups, TextIndex,
+    LearningError, Matrix, PopulationStats, QuantizedUpdate, TasteGroups, TextIndex,
     TrainingOptions, TrainingRound, UpdateCounts, train_model,
 };
-use bailiwick_core::policy::SupportFloor;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use rand_distr::{Distribution as _, StandardNormal};
@@ -237,10 +238,10 @@ impl TrainingCost {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::learning::TrainingRun;
+    use bailiwick_learning::TrainingRun;
+    use bailiwick_testkit::data_sets::find_data_sets;
 
     use super::*;
-    use bailiwick_testkit::data_sets::find_data_sets;
 
     /// The public splits in the folder beside the workspace.
     const SPLITS: [&str; 4] =
@@ -287,7 +288,7 @@ mod tests {
             let training = TrainingRun::start(options, pooled[0].item_count(), population).unwrap();
             let (round, model) =
                 (training.next_round().unwrap(), training.model_for_round().unwrap());
-            let exact = |domains| bailiwick_core::learning::sum_updates(domains, &round, &model);
+            let exact = |domains| bailiwick_learning::sum_updates(domains, &round, &model);
             let quantized =
                 |domains| sum_quantized_updates(domains, &round, &model, options.balance, 2);
             let (central, federated) = (exact(&pooled).unwrap(), exact(&by_domain).unwrap());

@@ -5,11 +5,11 @@ mod items;
 
 use std::path::Path;
 
-use bailiwick_core::learning::{InteractionMatrix, LearningError};
 use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_demo::data::DataError;
 use bailiwick_demo::data::table::{LineReader, TableReader};
+use bailiwick_learning::{InteractionMatrix, LearningError};
 
 /// One user's training and test items in the order of the files, and the user's attributes.
 #[derive(Debug, Clone, Default)]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bailiwick_ann::{IndexOptions, LiveIndex};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::TextIndex;
 use bailiwick_core::ranking::{ItemMetadata, RowId};
+use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::{GenerationManifest, ItemRow, NamedRowRow, SpaceRow};
 use bailiwick_proto::validate::{NamedRow, validate_row};
 use bytes::Bytes;

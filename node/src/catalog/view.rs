@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::TextIndex;
 use bailiwick_core::ranking::{AttributeFilter, ItemLookup, ItemMetadata, RowId};
+use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::GenerationManifest;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{NamedRow, validate_item};

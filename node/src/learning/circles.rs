@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use bailiwick_core::circles::{LearningCircle, LearningCircles};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_core::learning::{
-    CirclePlan, CircleTerms, LearningCircle, LearningCircles, LearningLaw, PlannedNoise,
-    PrivacyBudget, PrivacyCost, WIDE_COST_MAX,
-};
 use bailiwick_core::policy::LimitValues;
+use bailiwick_learning::{
+    CirclePlan, CircleTerms, LearningLaw, PlannedNoise, PrivacyBudget, PrivacyCost, WIDE_COST_MAX,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{
     LearningPhase, LearningRun, ModelManifest, Models, StoredCircleTerms,

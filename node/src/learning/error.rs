@@ -2,7 +2,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::LearningError;
+use bailiwick_learning::LearningError;
 
 use super::RoundAttempt;
 

@@ -48,7 +48,6 @@ mod release;
 mod settings;
 mod wire;
 
-pub use crate::models::item_numbering::ItemNumbering;
 pub use coordinator::schedule::RetrainingSchedule;
 pub use coordinator::secure_sum::{MaskedUpdate, SecureAggregator};
 pub use coordinator::task::coordinate_training;

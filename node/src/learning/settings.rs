@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_core::learning::LearningCircles;
+use bailiwick_core::circles::LearningCircles;
 
 use super::RetrainingSchedule;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::{
+use bailiwick_learning::{
     InteractionMatrix, QuantizationStep, QuantizedUpdate, TrainingOptions, TrainingRound,
     TrainingRun,
 };
@@ -53,7 +53,7 @@ fn share(seed: u64) -> QuantizedUpdate {
         people.push_with_tag(seed * 100 + u64::from(person), &taken, 100).unwrap();
     }
     let options = TrainingOptions { dimensions: DIMENSIONS, ..TrainingOptions::default() };
-    let population = bailiwick_core::learning::PopulationStats::from_interactions(&people);
+    let population = bailiwick_learning::PopulationStats::from_interactions(&people);
     let training = TrainingRun::start(options, ITEMS, population).unwrap();
     let mut round: TrainingRound = training.next_round().unwrap();
     round.contrastive.negatives = 20;

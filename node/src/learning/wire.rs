@@ -5,7 +5,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::{
+use bailiwick_learning::{
     EmbeddingModel, HoldoutSplit, LearningError, Matrix, QuantizationStep, QuantizedUpdate,
     RoundTask, bf16_to_f32, f32_to_bf16,
 };

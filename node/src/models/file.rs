@@ -3,14 +3,12 @@
 use bailiwick_ann::AnnError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{IdError, ItemId};
-use bailiwick_core::learning::{
-    EmbeddingModel, LearningError, Matrix, ScoreWeights, SpectralScale,
-};
+use bailiwick_core::ranking::ScoreWeights;
+use bailiwick_learning::{EmbeddingModel, ItemNumbering, LearningError, Matrix, SpectralScale};
 use bailiwick_proto::store::ModelOrigin;
 use prost::Message as _;
 
 use super::index;
-use super::item_numbering::ItemNumbering;
 
 const MAGIC: &[u8; 8] = b"BWMODEL1";
 /// Version of the bytes behind the magic number.

@@ -2,7 +2,7 @@
 //! it from the model's file.
 
 use bailiwick_ann::{AnnError, IndexOptions, LiveIndex, Metric, VectorPrecision, VectorSpace};
-use bailiwick_core::learning::EmbeddingModel;
+use bailiwick_learning::EmbeddingModel;
 
 use crate::models::tune_index;
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::learning::{DomainLists, ItemTrends};
 use bailiwick_core::ranking::Blends;
+use bailiwick_learning::{DomainLists, ItemNumbering, ItemTrends};
 use bailiwick_proto::peer::{ListsStamp, PopularCount};
 
-use super::item_numbering::{ItemNumbering, NumberedItems};
+use crate::models::NumberedItems;
 
 /// Everything that a domain learns by counting. One node builds it, and the others fetch it.
 #[derive(Default)]

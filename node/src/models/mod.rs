@@ -8,18 +8,29 @@
 pub(crate) mod cache;
 mod file;
 mod index;
-pub(crate) mod item_numbering;
 mod lists;
 mod served;
 pub(crate) mod store;
 mod tuning;
 
 pub use file::{ModelFile, ModelFileError};
-pub use item_numbering::NumberedItems;
 pub use lists::ServedLists;
 pub use served::ServedModel;
 pub use store::ModelStore;
 pub use tuning::tune_index;
+
+use bailiwick_learning::ItemNumbering;
+
+/// A model or lists, whose items have numbers.
+pub trait NumberedItems {
+    /// Returns the numbers of the items.
+    fn numbering(&self) -> &ItemNumbering;
+
+    /// Returns whether anything is known about an item.
+    fn is_known(&self, _number: u32) -> bool {
+        true
+    }
+}
 
 #[cfg(test)]
 mod tests;

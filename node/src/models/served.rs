@@ -2,10 +2,10 @@
 
 use bailiwick_ann::{AnnError, LiveIndex};
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::EmbeddingModel;
+use bailiwick_learning::{EmbeddingModel, ItemNumbering};
 
-use super::item_numbering::{ItemNumbering, NumberedItems};
 use super::{ModelFile, index};
+use crate::models::NumberedItems;
 
 /// A model that a node serves.
 pub struct ServedModel {

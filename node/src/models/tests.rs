@@ -1,10 +1,10 @@
 //! Tests of model files, the vector index and the shared copies of a model.
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::{EmbeddingModel, Matrix, ScoreWeights, SpectralScale};
+use bailiwick_core::ranking::ScoreWeights;
+use bailiwick_learning::{EmbeddingModel, ItemNumbering, Matrix, SpectralScale};
 use bailiwick_proto::store::ModelManifest;
 
-use super::item_numbering::ItemNumbering;
 use super::*;
 use crate::blobs::sha256_of;
 

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_core::policy::{AlgorithmVariant, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendPart, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter,
     ExpiryFilter, ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
 };
+use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 
 use super::evidence::Evidence;
 use super::fit::FitKind;

@@ -1,8 +1,8 @@
 //! The catalog and all that the domain has learned, as far as one request's floors allow it.
 
-use bailiwick_core::learning::{ItemTrend, ItemTrends, RoughCounts, ScoreWeights};
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::RowId;
+use bailiwick_core::ranking::{RowId, ScoreWeights};
+use bailiwick_learning::{ItemTrend, ItemTrends, RoughCounts};
 
 use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedLists;

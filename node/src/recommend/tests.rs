@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::learning::{
-    CatalogScorer, DomainLists, EmbeddingModel, Matrix, OrderCounts, ScoreWeights, TimedHistory,
-    UserItems,
-};
 use bailiwick_core::policy::{
     AgeBand, AlgorithmVariant, Consent, Decision, DecisionInput, PackFile, PackSet, Ratio,
     RequestFacts, Service, Signal, SupportFloor, decide,
 };
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
-    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoredItem,
-    SlateObjectives, SourceScore,
+    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoreWeights,
+    ScoredItem, SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
+use bailiwick_learning::{
+    CatalogScorer, DomainLists, EmbeddingModel, ItemNumbering, Matrix, OrderCounts, TimedHistory,
+    UserItems,
+};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
@@ -32,7 +32,6 @@ use super::{
     recommend_items,
 };
 use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
-use crate::learning::ItemNumbering;
 use crate::models::{ModelFile, ServedLists, ServedModel};
 use crate::users::EventKind;
 

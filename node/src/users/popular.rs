@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::count_proven_users;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_learning::count_proven_users;
 use bailiwick_proto::peer::PopularCount;
 use bailiwick_proto::store::CounterRow;
 use bytes::Bytes;

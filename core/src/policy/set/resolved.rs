@@ -95,7 +95,9 @@ impl PackResolution {
         }
     }
 
-    pub(crate) fn domain(&self) -> Option<&DomainId> {
+    /// Returns the domain that the place's packs name.
+    #[must_use]
+    pub fn domain(&self) -> Option<&DomainId> {
         self.as_pack()?.domain()
     }
 
@@ -138,6 +140,8 @@ impl ResolvedPack {
     }
 
     /// Returns the domain that stores linked data of the pack's residents.
+    #[must_use]
+    /// Returns the domain that the place's packs name.
     #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
         self.chain.iter().find_map(|file| file.domain())

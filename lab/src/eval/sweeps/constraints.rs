@@ -3,12 +3,12 @@
 
 use std::fmt;
 
-use bailiwick_core::learning::EmbeddingModel;
 use bailiwick_core::policy::{OriginQuotas, Ratio};
 use bailiwick_core::ranking::{
     CategoryDistribution, ObjectiveContext, RowId, SlateConstraints, compose_slate,
     intra_list_diversity,
 };
+use bailiwick_learning::EmbeddingModel;
 use serde::Serialize;
 
 use crate::eval::report::metrics::{Evaluator, mean};

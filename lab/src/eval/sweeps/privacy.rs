@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bailiwick_core::learning::{PrivacyBudget, TrainingOptions};
+use bailiwick_learning::{PrivacyBudget, TrainingOptions};
 use serde::Serialize;
 
 use crate::eval::report::metrics::{Evaluator, SlateEvaluation, mean};
@@ -18,7 +18,7 @@ const DELTA: f64 = 1e-6;
 /// The metrics of the slates after a run with one budget.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PrivacyPoint {
-    /// The epsilon of the run, for a user with all their items, by the accounting of `bailiwick_core::learning`.
+    /// The epsilon of the run, for a user with all their items, by the accounting of `bailiwick_learning`.
     pub epsilon: f64,
     /// The delta of the same accounting.
     pub delta: f64,

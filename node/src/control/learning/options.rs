@@ -1,6 +1,6 @@
 //! The bounds of a run's options.
 
-use bailiwick_core::learning::{DELTA_RANGE, EPSILON_RANGE};
+use bailiwick_learning::{DELTA_RANGE, EPSILON_RANGE};
 use bailiwick_proto::store::LearningOptions;
 
 /// The smallest allowed number of users behind a sum. No option can lower it.

@@ -2,8 +2,8 @@
 //! coordinators.
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::PrivacyCost;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_learning::PrivacyCost;
 use bailiwick_proto::store::{DomainLearning, PrivacyLedger, PrivacySpent, SpendPrivacy};
 
 use super::ChangeResult;

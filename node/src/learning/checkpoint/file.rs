@@ -5,11 +5,9 @@ use std::io::{self, Read, Write};
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{IdError, ItemId};
-use bailiwick_core::learning::{
-    LearningError, PopulationStats, TrainingOptions, TrainingRun, TrainingState,
+use bailiwick_learning::{
+    ItemNumbering, LearningError, PopulationStats, TrainingOptions, TrainingRun, TrainingState,
 };
-
-use crate::learning::ItemNumbering;
 
 const MAGIC: &[u8; 8] = b"BWTRAIN1";
 /// Version of the bytes behind the magic number.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_core::circles::LearningCircle;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_core::learning::LearningCircle;
 use bailiwick_net::{RpcMethod, RpcTarget};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ModelOffer;

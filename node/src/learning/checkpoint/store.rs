@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::learning::{TrainingOptions, TrainingRun};
+use bailiwick_learning::{ItemNumbering, TrainingOptions, TrainingRun};
 use bailiwick_proto::store::{LearningPhase, LearningRun, StoredCircleTerms, TrainingCheckpoint};
 use bailiwick_raft::store::StoreError;
 use parking_lot::Mutex;
@@ -16,7 +16,6 @@ use tokio::time::Instant;
 
 use super::file::{self, CheckpointError, LoadedCheckpoint};
 use crate::blobs::{BlobId, BlobStore};
-use crate::learning::ItemNumbering;
 
 /// Size of the buffer for reading and writing a file.
 const BUFFER_BYTES: usize = 1 << 18;

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::{
-    InteractionMatrix, PopulationStats, PrivacyBudget, TrainingOptions, TrainingRun, sum_updates,
+use bailiwick_learning::{
+    InteractionMatrix, ItemNumbering, PopulationStats, PrivacyBudget, TrainingOptions, TrainingRun,
+    sum_updates,
 };
 use bailiwick_proto::store::{LearningPhase, LearningRun, TrainingCheckpoint};
 
 use super::file;
-use crate::learning::ItemNumbering;
 use crate::learning::checkpoint::store::CheckpointStore;
 
 const ITEMS: usize = 12;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_core::learning::{EmbeddingModel, QuantizationStep, TrainingRound};
+use bailiwick_learning::{EmbeddingModel, ItemNumbering, QuantizationStep, TrainingRound};
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::learn_ask::Ask;
@@ -21,7 +21,7 @@ use crate::blobs::open_bulk_stream;
 use crate::learning::learner::{FederatedLearning, SESSION_FORMAT};
 use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{UpdateAssembler, holdout_to_proto, task_to_proto};
-use crate::learning::{Census, ItemNumbering, MaskedUpdate, RoundAttempt};
+use crate::learning::{Census, MaskedUpdate, RoundAttempt};
 
 /// Time that a participant has to read its users, or to compute a round.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);

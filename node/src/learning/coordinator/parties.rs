@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::{
+use bailiwick_learning::{
     DomainUpdate, InteractionMatrix, LearningError, QuantizationStep, QuantizedUpdate,
 };
 use bailiwick_proto::failure::Failure;

@@ -1,6 +1,6 @@
 //! Tracks the privacy budget of a run: how many sums are paid for, announced and requested.
 
-use bailiwick_core::learning::TrainingOptions;
+use bailiwick_learning::TrainingOptions;
 use bailiwick_proto::store::{LearningRun, PrivacyLedger};
 
 use crate::control;
@@ -65,7 +65,7 @@ impl BudgetTracker {
 
 #[cfg(test)]
 mod tests {
-    use bailiwick_core::learning::PrivacyBudget;
+    use bailiwick_learning::PrivacyBudget;
     use bailiwick_proto::store::PrivacySpent;
     use bailiwick_testseed::properties::*;
 

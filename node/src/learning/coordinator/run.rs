@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId};
-use bailiwick_core::learning::{
-    CircleTerms, ScoreWeights, TrainingOptions, TrainingRun, WeightSearchResult,
-};
 use bailiwick_core::policy::SupportFloor;
+use bailiwick_core::ranking::ScoreWeights;
+use bailiwick_learning::{
+    CircleTerms, ItemNumbering, TrainingOptions, TrainingRun, WeightSearchResult,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{
@@ -27,7 +28,7 @@ use crate::learning::circles::terms_from_proto;
 use crate::learning::coordinator::participant_client::ParticipantError;
 use crate::learning::coordinator::privacy_budget::BudgetTracker;
 use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
-use crate::learning::{ItemNumbering, training_options};
+use crate::learning::training_options;
 use crate::models::ModelFile;
 
 /// Time between two sessions of a run.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::{QuantizationStep, QuantizedUpdate};
+use bailiwick_learning::{QuantizationStep, QuantizedUpdate};
 
 use crate::learning::{AggregationError, RoundAttempt};
 
@@ -100,7 +100,7 @@ impl SecureAggregator {
     }
 
     /// The sum, in which the masks cancel. It is not trusted yet:
-    /// [`TrainingRun`](bailiwick_core::learning::TrainingRun) checks the number of users and the bounds before it
+    /// [`TrainingRun`](bailiwick_learning::TrainingRun) checks the number of users and the bounds before it
     /// takes a step.
     ///
     /// # Errors

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_core::learning::{
-    ItemSupport, LearningError, PopulationStats, PrivacyBudget, TrainingRun,
+use bailiwick_learning::{
+    ItemNumbering, ItemSupport, LearningError, PopulationStats, PrivacyBudget, TrainingRun,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
@@ -20,7 +20,7 @@ use crate::learning::coordinator::participant_client::{ParticipantError, RoundWo
 use crate::learning::coordinator::run::RunCoordinator;
 use crate::learning::learner::draw_random_id;
 use crate::learning::participant::domain::TrainingSession;
-use crate::learning::{Census, ItemNumbering, RoundAttempt};
+use crate::learning::{Census, RoundAttempt};
 
 /// Number of sessions that a domain waits for the rest of its circle. Then it goes on alone.
 const LONE_SESSIONS_MAX: u32 = 10;

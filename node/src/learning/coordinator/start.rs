@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use bailiwick_core::circles::LearningCircles;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::{CircleTerms, LearningCircles};
+use bailiwick_learning::CircleTerms;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningOptions, StartLearning};

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::{
-    DomainLists, EventTimeline, OrderCounts, TimedHistory, count_test_items,
-};
 use bailiwick_core::policy::{LimitKind, LimitValues};
 use bailiwick_core::ranking::{Blends, ItemLookup as _};
+use bailiwick_learning::{
+    DomainLists, EventTimeline, ItemNumbering, OrderCounts, TimedHistory, count_test_items,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
 use super::counts::DomainCounts;
 use super::rough::{build_rough, number_kinds};
-use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
+use crate::learning::{FederatedLearning, TrainingDataError, UserHistory};
 use crate::models::ServedLists;
 use crate::recommend::BlendLesson;
 use crate::shards::UserShard;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::{DailyCount, OrderCounts, OrderPair, count_proven_users};
+use bailiwick_learning::{DailyCount, ItemNumbering, OrderCounts, OrderPair, count_proven_users};
 
-use crate::learning::ItemNumbering;
 use crate::users::read::{GroupCount, GroupCounts};
 
 /// The counts of a whole domain.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::learning::{CountedItem, RoughCounts};
 use bailiwick_core::policy::SupportFloor;
+use bailiwick_learning::{CountedItem, ItemNumbering, RoughCounts};
 
 use super::build::ListedItem;
 use super::counts::DomainCounts;
-use crate::learning::{ItemNumbering, UserHistory};
+use crate::learning::UserHistory;
 
 /// Numbers the kinds of a catalog. The result has each number by the kind's hash.
 pub(super) fn number_kinds(items: &[ListedItem]) -> BTreeMap<u64, u32> {

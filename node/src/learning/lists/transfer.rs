@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::learning::{
-    DomainLists, HomeNeighbors, ItemNeighbors, ItemTrend, ItemTrends, RoughCounts,
-};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::{Blend, Blends};
+use bailiwick_learning::{
+    DomainLists, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemTrend, ItemTrends, RoughCounts,
+};
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedTrend};
@@ -16,8 +16,8 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use crate::blobs::open_bulk_stream;
+use crate::learning::FederatedLearning;
 use crate::learning::learner::CALL_TIMEOUT;
-use crate::learning::{FederatedLearning, ItemNumbering};
 use crate::models::ServedLists;
 
 /// A build that begins this much later has confirmed its rows after the earlier one. If its positions are lower,

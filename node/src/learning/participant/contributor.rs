@@ -1,8 +1,8 @@
 //! A domain's contribution to a session: updates from its users, always under masks.
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::learning::{EmbeddingModel, InteractionMatrix, RoundTask, TrainingRound};
 use bailiwick_core::pinned::{LocalDomain, Pinned, PinnedError};
+use bailiwick_learning::{EmbeddingModel, InteractionMatrix, RoundTask, TrainingRound};
 
 use crate::learning::{
     AggregationError, Census, MaskedUpdate, PairMasks, PrivacyTerms, QuotaExceeded, RoundAttempt,

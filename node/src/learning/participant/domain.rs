@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_core::learning::{ContrastiveParams, EmbeddingModel, TrainingRound};
+use bailiwick_learning::{ContrastiveParams, EmbeddingModel, ItemNumbering, TrainingRound};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 use ring::rand::SystemRandom;
@@ -16,8 +16,8 @@ use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId};
 use crate::learning::participant::contributor::{ContributorError, MaskedContributor};
 use crate::learning::participant::users::TrainingDataError;
 use crate::learning::{
-    AggregationError, Census, ItemNumbering, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt,
-    RunId, UpdateQuota,
+    AggregationError, Census, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt, RunId,
+    UpdateQuota,
 };
 
 /// The id, run and participants of a session.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::QuantizedUpdate;
+use bailiwick_learning::QuantizedUpdate;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::learning::{QuantizationStep, TrainingRound};
+use bailiwick_learning::{ItemNumbering, QuantizationStep, TrainingRound};
 use bailiwick_net::{AnySender, FrameReceiver, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::learn_ask::Ask;
@@ -19,7 +19,7 @@ use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{
     ModelAssembler, holdout_from_proto, task_from_proto, update_to_chunks,
 };
-use crate::learning::{Census, ItemNumbering, MaskedUpdate, RoundAttempt};
+use crate::learning::{Census, MaskedUpdate, RoundAttempt};
 
 /// Maximum number of items in a run.
 const ITEMS_MAX: u32 = 1 << 24;
@@ -186,7 +186,7 @@ async fn receive_model(
     rx: &mut FrameReceiver,
     round: &TrainingRound,
     (items, dimensions): (usize, usize),
-) -> Result<bailiwick_core::learning::EmbeddingModel, Failure> {
+) -> Result<bailiwick_learning::EmbeddingModel, Failure> {
     let shape = round.model_shape(items, dimensions);
     let mut assembler = ModelAssembler::new(shape);
     while assembler.is_incomplete() {

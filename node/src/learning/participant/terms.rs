@@ -1,6 +1,6 @@
 //! The terms on which a domain gives updates: their noise and their weight.
 
-use bailiwick_core::learning::{
+use bailiwick_learning::{
     DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, ItemSupport, LearningError,
     PopulationStats, PrivacyBudget, PrivacyCost, QuantizationStep, TrainingOptions, TrainingRound,
 };

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::learning::{
-    CircleTerms, InteractionMatrix, ProbeSampler, TasteGroups, TextIndex, TrainingOptions,
-    count_test_items,
-};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Signal, decide_with};
 use bailiwick_core::ranking::ItemLookup as _;
+use bailiwick_learning::{
+    CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
+    TrainingOptions, count_test_items,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 
@@ -18,8 +18,8 @@ use super::domain::TrainingSession;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::CALL_TIMEOUT;
 use crate::learning::{
-    DepartedUsers, DomainHistories, FederatedLearning, ItemNumbering, PrivacyTerms,
-    TrainingDataError, UserHistory, may_train_on, training_options,
+    DepartedUsers, DomainHistories, FederatedLearning, PrivacyTerms, TrainingDataError,
+    UserHistory, may_train_on, training_options,
 };
 use crate::shards::UserShard;
 use crate::users::read::RowReader;

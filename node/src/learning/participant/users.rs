@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::learning::{LearningError, TimedHistory};
 use bailiwick_core::pinned::{LocalDomain, PinnedError};
 use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
 use bailiwick_core::rng::CounterRng;
+use bailiwick_learning::{ItemNumbering, LearningError, TimedHistory};
 use bailiwick_proto::store::ErasedLearning;
 
 use crate::blobs::sha256_of;
 use crate::crypto::UserKey;
-use crate::learning::ItemNumbering;
 use crate::users::read::{self, ErasureCounts, RowReader, ScannedUser, UserReadError, UserScan};
 use crate::users::{RowCipher, TrainingProfile, UserProfile};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::learning::GroupComparison;
+use bailiwick_learning::GroupComparison;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ModelManifest, StoredGroupFigures, StoredModelCard};

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::learning::{
-    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ProbeSampler,
-    RankingQuality, UserComparison, UserItems, compare_by_group,
-};
 use bailiwick_core::policy::LimitKind;
+use bailiwick_learning::{
+    CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ItemNumbering,
+    ProbeSampler, RankingQuality, UserComparison, UserItems, compare_by_group,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 
 use crate::learning::participant::training_data::{ItemGroups, build_matrix, count_interactions};
-use crate::learning::{FederatedLearning, ItemNumbering, TrainingDataError, UserHistory};
+use crate::learning::{FederatedLearning, TrainingDataError, UserHistory};
 use crate::models::{NumberedItems as _, ServedModel};
 
 /// The most users who are tested on new events. They come in the order of keyed hashes, so they are a random sample.

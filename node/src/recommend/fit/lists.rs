@@ -1,7 +1,7 @@
 //! Scores by the lists of this domain.
 
-use bailiwick_core::learning::{NeighborScores, ScoreWeights};
-use bailiwick_core::ranking::{BlendPart, RowFilter, RowId};
+use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
+use bailiwick_learning::NeighborScores;
 
 use super::RowScores;
 use crate::catalog::RowBinding;

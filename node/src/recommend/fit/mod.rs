@@ -5,11 +5,11 @@ mod vectors;
 
 use std::cell::OnceCell;
 
-use bailiwick_core::learning::TextScores;
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
     BlendPart, CandidateSource, Occasion, RowFilter, RowId, SourceError, SourceScore,
 };
+use bailiwick_learning::TextScores;
 
 use self::lists::ListScores;
 use self::vectors::{ModelScores, VectorScores};

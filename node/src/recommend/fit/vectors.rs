@@ -1,9 +1,9 @@
 //! Scores by vectors: those that the model learned, and those that items came with.
 
 use bailiwick_ann::{Bitmap, Filter, LiveIndex};
-use bailiwick_core::learning::SimilarityScorer;
 use bailiwick_core::math::{add_scaled, dot, normalize_vector};
 use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
+use bailiwick_learning::SimilarityScorer;
 
 use super::RowScores;
 use crate::catalog::{CatalogView, PassingRows, RowBinding};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::learning::RoughCounts;
 use bailiwick_core::ranking::RowId;
+use bailiwick_learning::RoughCounts;
 
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;

@@ -5,9 +5,9 @@
 //! so any sleeping bag completes a tent that nobody has bought yet. Where kinds are not counted, or may not be read, the
 //! pairs of single tents stand in for them.
 
-use bailiwick_core::learning::{ItemKinds, NeighborScores};
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_learning::{ItemKinds, NeighborScores};
 use bailiwick_proto::validate::RowKind;
 
 use super::complements::CountedComplements;

@@ -2,9 +2,9 @@
 
 use std::cell::OnceCell;
 
-use bailiwick_core::learning::{NeighborScores, TextIndex};
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_learning::{NeighborScores, TextIndex};
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;

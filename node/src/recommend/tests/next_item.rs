@@ -1,7 +1,7 @@
 //! Tests that slates follow the last item, from the first day, and tell of nobody.
 
 use bailiwick_ann::{Metric, VectorSpace};
-use bailiwick_core::learning::{ItemTrend, ItemTrends};
+use bailiwick_learning::{ItemTrend, ItemTrends};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! A model as operators see it, with its card.
 
-use bailiwick_core::learning::describe_disclosure;
+use bailiwick_learning::describe_disclosure;
 use bailiwick_proto::store::{ModelBlend, ModelManifest, StoredGroupFigures, StoredModelCard};
 use bailiwick_proto::v1;
 use data_encoding::HEXLOWER;

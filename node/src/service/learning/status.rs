@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
-use bailiwick_core::learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
 use bailiwick_core::ranking::{BlendPart, Blends, Occasion};
+use bailiwick_learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
 use bailiwick_proto::peer::Serving;
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
 use bailiwick_proto::v1;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::learning::{
+use bailiwick_core::pinned::{LocalDomain, Pinned};
+use bailiwick_learning::{
     DomainBalancing, DomainUpdate, EmbeddingModel, InteractionMatrix, LearningError,
     PopulationStats, PrivacyBudget, QuantizationStep, TrainingOptions, TrainingRound, TrainingRun,
     sum_updates, train_model,
 };
-use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_testseed::properties::*;
 use ring::rand::SystemRandom;
 
@@ -216,7 +216,7 @@ fn a_party_gives_no_noisy_share_in_other_steps() {
 /// A coordinator beyond the packs' reach may be hostile. It could make one user's part larger than any noise.
 #[test]
 fn a_party_gives_no_noisy_share_that_its_noise_would_not_hide() {
-    use bailiwick_core::learning::{EmbeddingModel, Matrix, RoundTask};
+    use bailiwick_learning::{EmbeddingModel, Matrix, RoundTask};
 
     let mut contributor = parties_on(terms(private())).pop_first().unwrap().1;
     let population = PopulationStats::from_interactions(&people(0..120));

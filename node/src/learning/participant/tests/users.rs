@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
-use bailiwick_core::learning::{
-    DomainUpdate, InteractionMatrix, TrainingOptions, TrainingRound, TrainingRun,
-};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, ApplicableLaw, Consent, GlobalPrivacyControl, PackFile, PackSet,
     PackSource, PersonalizationToggle, Service, decide_with,
+};
+use bailiwick_learning::{
+    DomainUpdate, InteractionMatrix, ItemNumbering, TrainingOptions, TrainingRound, TrainingRun,
 };
 
 use crate::learning::*;
@@ -121,7 +121,7 @@ fn read_by(
 
 fn share(people: &InteractionMatrix) -> DomainUpdate {
     let options = TrainingOptions { dimensions: 16, ..TrainingOptions::default() };
-    let population = bailiwick_core::learning::PopulationStats { people: 30, pairs: 180 };
+    let population = bailiwick_learning::PopulationStats { people: 30, pairs: 180 };
     let training = TrainingRun::start(options, 20, population).unwrap();
     let round: TrainingRound = training.next_round().unwrap();
     round

@@ -1,0 +1,68 @@
+//! Federated learning: item vectors that a circle of domains learns together, while users' histories stay at home.
+//!
+//! In each round every domain computes a [`DomainUpdate`] from its own [`InteractionMatrix`]. [`TrainingRun`] sees
+//! only the sum of these updates. Pooled data would give the same sum.
+//!
+//! The vectors have two parts. A contrastive loss trains the first one. The second is spectral: a linear autoencoder,
+//! found by block power iteration. docs/learning-design.md describes both.
+
+mod circle;
+mod error;
+mod interactions;
+mod item_numbering;
+mod item_vectors;
+mod lists;
+mod math;
+mod neighbors;
+mod review;
+mod scoring;
+mod texts;
+mod training;
+mod update;
+
+pub use circle::{
+    CirclePlan, CircleRefusal, CircleTerms, LearningLaw, PlannedNoise, WIDE_COST_MAX,
+    describe_disclosure,
+};
+pub use error::LearningError;
+pub use interactions::InteractionMatrix;
+pub use item_numbering::ItemNumbering;
+pub use item_vectors::learn_item_vectors;
+pub use lists::history::{TimedHistory, count_test_items};
+pub use lists::home_neighbors::HomeNeighbors;
+pub use lists::together::{NeighborOptions, build_neighbors};
+pub use lists::trends::{DailyCount, EventTimeline, ItemTrend, ItemTrends};
+pub use lists::{
+    CountedItem, DomainLists, OrderCounts, OrderPair, RoughCounts, count_proven_users,
+};
+pub use math::fixed_point::FixedPointMatrix;
+pub use math::matrix::Matrix;
+pub use math::select::top_items;
+pub use neighbors::ItemNeighbors;
+pub use neighbors::scores::NeighborScores;
+pub use review::{
+    GROUP_USERS_MIN, GroupComparison, HistorySplit, ProbeSampler, RankingQuality, TasteGroups,
+    UserComparison, compare_by_group,
+};
+pub use scoring::catalog::{CatalogScorer, UserItems};
+pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
+pub use scoring::similarity::SimilarityScorer;
+pub use texts::{ItemKinds, TextIndex, TextScores};
+pub use training::holdout::HoldoutSplit;
+pub use training::options::TrainingOptions;
+pub use training::round::{ContrastiveParams, ExampleGroup, RoundTask, TrainingRound};
+pub use training::schedule::MULTI_TASK_ROUNDS_MIN;
+pub use training::state::TrainingState;
+pub use training::weight_search::{SpectralDecay, WeightGrid, WeightSearchResult};
+pub use training::{TrainingRun, sum_updates, train_model};
+pub use update::balance::DomainBalancing;
+pub use update::population::PopulationStats;
+pub use update::privacy::{
+    DELTA_RANGE, EPSILON_RANGE, NoiseMultiplier, PrivacyBudget, PrivacyCost,
+};
+pub use update::quantized::{QuantizationStep, QuantizedUpdate};
+pub use update::support::ItemSupport;
+pub use update::{DomainUpdate, UpdateBounds, UpdateCounts};
+
+#[cfg(test)]
+mod tests;

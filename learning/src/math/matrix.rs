@@ -1,0 +1,147 @@
+//! Dense matrices of items by dimensions. The coordinator and the domains exchange them.
+
+use bailiwick_core::rng::SplitMix64;
+
+use crate::LearningError;
+
+/// A dense matrix of `rows` x `columns` numbers, row after row.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Matrix {
+    rows: usize,
+    columns: usize,
+    values: Vec<f32>,
+}
+
+impl Matrix {
+    /// Creates a matrix of zeros.
+    #[must_use]
+    pub fn zeros(rows: usize, columns: usize) -> Self {
+        Self { rows, columns, values: vec![0.0; rows.saturating_mul(columns)] }
+    }
+
+    /// Creates a matrix from these values, row after row.
+    ///
+    /// # Errors
+    /// [`LearningError::ShapeMismatch`] if there are not `rows` x `columns` values, [`LearningError::NotFinite`] if
+    /// one is not finite.
+    pub fn new(rows: usize, columns: usize, values: Vec<f32>) -> Result<Self, LearningError> {
+        if rows.checked_mul(columns) != Some(values.len()) {
+            let found = (values.len().checked_div(columns).unwrap_or(0), columns);
+            return Err(LearningError::ShapeMismatch { found, expected: (rows, columns) });
+        }
+        match values.iter().position(|value| !value.is_finite()) {
+            Some(at) => Err(LearningError::NotFinite { row: at / columns }),
+            None => Ok(Self { rows, columns, values }),
+        }
+    }
+
+    /// Creates a matrix of values between -1 and 1. They follow from the seed alone, so every domain can make them.
+    #[must_use]
+    pub fn from_seed(rows: usize, columns: usize, seed: u64) -> Self {
+        let mut rng = SplitMix64::new(seed);
+        let values = (0..rows.saturating_mul(columns)).map(|_| rng.next_centered_f32()).collect();
+        Self { rows, columns, values }
+    }
+
+    /// Rows and columns.
+    #[must_use]
+    pub fn shape(&self) -> (usize, usize) {
+        (self.rows, self.columns)
+    }
+
+    /// All values, row after row.
+    #[must_use]
+    pub fn values(&self) -> &[f32] {
+        &self.values
+    }
+
+    pub(crate) fn values_mut(&mut self) -> &mut [f32] {
+        &mut self.values
+    }
+
+    /// The rows, in order.
+    pub fn rows(&self) -> impl Iterator<Item = &[f32]> {
+        // A matrix without columns has no values. `max` avoids chunks of size 0, which would panic.
+        self.values.chunks_exact(self.columns.max(1))
+    }
+
+    pub(crate) fn rows_mut(&mut self) -> impl Iterator<Item = &mut [f32]> {
+        self.values.chunks_exact_mut(self.columns.max(1))
+    }
+
+    /// One row. `None` outside the matrix.
+    #[must_use]
+    pub fn row(&self, row: usize) -> Option<&[f32]> {
+        let start = row.checked_mul(self.columns)?;
+        self.values.get(start..start.checked_add(self.columns)?)
+    }
+
+    /// Joins the columns of both matrices, with those of this one first.
+    ///
+    /// # Errors
+    /// [`LearningError::ShapeMismatch`] if the other matrix has another number of rows.
+    pub(crate) fn concat_columns(&self, other: &Self) -> Result<Self, LearningError> {
+        other.expect_shape((self.rows, other.columns))?;
+        let columns = self.columns.saturating_add(other.columns);
+        let mut values = Vec::with_capacity(self.rows.saturating_mul(columns));
+        for row in 0..self.rows {
+            values.extend_from_slice(self.row(row).unwrap_or_default());
+            values.extend_from_slice(other.row(row).unwrap_or_default());
+        }
+        Ok(Self { rows: self.rows, columns, values })
+    }
+
+    /// Splits the columns into those before `at` and the rest.
+    pub(crate) fn split_columns(&self, at: usize) -> [Self; 2] {
+        let at = at.min(self.columns);
+        [self.copy_columns(0..at), self.copy_columns(at..self.columns)]
+    }
+
+    /// Copies a range of columns, which must lie inside the matrix.
+    pub(crate) fn copy_columns(&self, range: std::ops::Range<usize>) -> Self {
+        let mut values = Vec::with_capacity(self.rows.saturating_mul(range.len()));
+        self.rows().for_each(|row| values.extend(row.get(range.clone()).unwrap_or_default()));
+        Self { rows: self.rows, columns: range.len(), values }
+    }
+
+    /// Multiplies each row by its factor.
+    pub(crate) fn scale_rows(mut self, factors: &[f32]) -> Self {
+        for (row, factor) in self.rows_mut().zip(factors) {
+            row.iter_mut().for_each(|value| *value *= factor);
+        }
+        self
+    }
+
+    /// Multiplies each column by its factor. Columns without a factor become 0.
+    pub(crate) fn scale_columns(mut self, factors: &[f32]) -> Self {
+        for row in self.rows_mut() {
+            let factors = factors.iter().copied().chain(std::iter::repeat(0.0));
+            row.iter_mut().zip(factors).for_each(|(value, factor)| *value *= factor);
+        }
+        self
+    }
+
+    /// Adds another matrix of the same shape.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.values.iter_mut().zip(&other.values).for_each(|(sum, value)| *sum += value);
+    }
+
+    pub(crate) fn expect_shape(&self, expected: (usize, usize)) -> Result<(), LearningError> {
+        if self.shape() == expected {
+            Ok(())
+        } else {
+            Err(LearningError::ShapeMismatch { found: self.shape(), expected })
+        }
+    }
+
+    /// Multiplies every value by `factor`.
+    pub(crate) fn scale_by(mut self, factor: f32) -> Self {
+        self.values.iter_mut().for_each(|v| *v *= factor);
+        self
+    }
+
+    /// Creates a matrix from values that are known to be finite.
+    pub(crate) fn from_finite(rows: usize, columns: usize, values: Vec<f32>) -> Self {
+        Self { rows, columns, values }
+    }
+}

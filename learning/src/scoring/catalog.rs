@@ -1,0 +1,117 @@
+//! Scores every item of a catalog, for evaluations and for the review of a model.
+
+use std::collections::BTreeSet;
+
+use bailiwick_core::ranking::ScoreWeights;
+
+use super::RESCORED_ITEMS_MAX;
+use crate::math::products::RowProducts;
+use crate::math::select::top_items;
+use crate::{EmbeddingModel, HomeNeighbors, SimilarityScorer, TextIndex};
+
+/// The items of one user.
+#[derive(Clone, Copy)]
+pub struct UserItems<'a> {
+    /// The history that scores rest on, newest last.
+    pub taken: &'a [u32],
+    /// The items that must not be shown.
+    pub seen: &'a [u32],
+    /// The lists of the user's home domain, and the items' texts. Without them only the vectors count.
+    pub neighbors: Option<(&'a HomeNeighbors, &'a TextIndex)>,
+}
+
+impl UserItems<'_> {
+    fn newest_first(&self) -> impl Iterator<Item = (u32, f32)> + Clone {
+        self.taken.iter().rev().map(|&item| (item, 1.0))
+    }
+}
+
+/// Scores a whole catalog as a node scores its candidates. It holds a second copy of the target vectors.
+pub struct CatalogScorer<'a> {
+    model: &'a EmbeddingModel,
+    weights: ScoreWeights,
+    targets: RowProducts,
+}
+
+impl<'a> CatalogScorer<'a> {
+    /// The number of users for which one pass over the target vectors pays.
+    pub const BATCH_USERS: usize = 64;
+
+    /// Creates the scorer of a model, with these weights in place of the model's own.
+    #[must_use]
+    pub fn new(model: &'a EmbeddingModel, weights: ScoreWeights) -> Self {
+        Self { model, weights, targets: RowProducts::new(model.target_vectors()) }
+    }
+
+    /// Returns the scores of all items for one user.
+    #[must_use]
+    pub fn score_user(&self, user: UserItems<'_>) -> Vec<f32> {
+        self.score_users(&[user]).pop().unwrap_or_default()
+    }
+
+    /// Returns the scores of all items for each user. Seen items get negative infinity. The nearest history item is
+    /// looked up only where it can change the best items.
+    #[must_use]
+    pub fn score_users(&self, users: &[UserItems<'_>]) -> Vec<Vec<f32>> {
+        let pool = |user: &UserItems<'_>| {
+            let taken = user.newest_first().filter(|_| self.weights.embedding > 0.0);
+            SimilarityScorer::with_spectral_weight(self.model, taken, self.weights.spectral)
+        };
+        let scorers: Vec<_> = users.iter().map(pool).collect();
+        let queries = scorers.iter().flatten().flat_map(SimilarityScorer::query_vector);
+        let products = self.targets.multiply(&queries.copied().collect::<Vec<_>>());
+        let mut products = products.rows();
+        let score = |(user, scorer): (&UserItems<'_>, &Option<SimilarityScorer<'_>>)| {
+            self.add_parts(
+                user,
+                scorer.as_ref().and_then(|scorer| Some((scorer, products.next()?))),
+            )
+        };
+        users.iter().zip(&scorers).map(score).collect()
+    }
+
+    /// Adds up the parts of one user's scores. `vectors` has the inner products of the user with all items.
+    fn add_parts(
+        &self,
+        user: &UserItems<'_>,
+        vectors: Option<(&SimilarityScorer<'_>, &[f32])>,
+    ) -> Vec<f32> {
+        let mut is_hidden = vec![false; self.model.target_vectors().shape().0];
+        for &item in user.seen {
+            is_hidden.get_mut(item as usize).into_iter().for_each(|hidden| *hidden = true);
+        }
+        let shown = |item: u32| is_hidden.get(item as usize) == Some(&false);
+        let lists = user.neighbors.map(|(lists, texts)| {
+            let together = lists.score_taken_together(self.weights, user.newest_first(), 0, shown);
+            (together, texts.score_history(user.newest_first(), RESCORED_ITEMS_MAX, shown))
+        });
+        let mut scores = vec![0.0; is_hidden.len()];
+        if let Some((scorer, products)) = vectors {
+            let factor = self.weights.embedding * scorer.score_factor();
+            scores.iter_mut().zip(products).for_each(|(s, product)| *s = factor * product.max(0.0));
+            let listed = lists.iter().flat_map(|(together, texts)| {
+                [&together.top_items(RESCORED_ITEMS_MAX, shown), texts.top_items()].concat()
+            });
+            let best = top_items(products, RESCORED_ITEMS_MAX, shown).into_iter().chain(listed);
+            for item in best.map(|(item, _)| item).collect::<BTreeSet<u32>>() {
+                if let Some(score) = scores.get_mut(item as usize) {
+                    *score = self.weights.embedding * scorer.score(item);
+                }
+            }
+        }
+        if let Some((together, texts)) = &lists {
+            let weight = self.weights.taken_together();
+            for (item, value) in together.scores() {
+                scores.get_mut(item as usize).into_iter().for_each(|s| *s += weight * value);
+            }
+            for (item, score) in
+                (0..).zip(&mut scores).take_while(|_| !texts.top_items().is_empty())
+            {
+                *score += self.weights.texts * texts.score(item);
+            }
+        }
+        let hidden = scores.iter_mut().zip(&is_hidden).filter(|(_, hidden)| **hidden);
+        hidden.for_each(|(score, _)| *score = f32::NEG_INFINITY);
+        scores
+    }
+}

@@ -1,0 +1,257 @@
+//! Similarity of items to a user's history, by the learned vectors.
+//!
+//! An item is compared with the whole history and with the nearest recent item. A user of several tastes is near the
+//! middle of none.
+
+use bailiwick_core::math::{NORM_MIN, add_scaled, dot, normalize_vector};
+use bailiwick_core::simd::{SimdKernel, dispatch};
+
+use crate::{EmbeddingModel, SpectralScale};
+
+/// Weight of the nearest history item. The whole history counts 1. docs/learning-design.md gives the reason.
+pub(crate) const NEAREST_WEIGHT: f32 = 0.3;
+/// Number of newest history items that are searched for the nearest.
+const RECENT_ITEMS_MAX: usize = 50;
+
+/// Scores items for one user, by the user's vector in each part of a model.
+#[derive(Clone)]
+pub struct SimilarityScorer<'a> {
+    model: &'a EmbeddingModel,
+    /// Weight of the spectral part.
+    spectral: f32,
+    /// The user's unit vector in the contrastive part, then the scaled and weighted one in the spectral part.
+    query_vector: Vec<f32>,
+    /// The divisors of the pooled sums in both parts.
+    lengths: [f32; 2],
+    recent_items: RecentItems,
+}
+
+/// Unit vectors of the newest history items, one after the other.
+#[derive(Clone)]
+struct RecentItems {
+    items: Vec<u32>,
+    directions: Vec<f32>,
+}
+
+impl<'a> SimilarityScorer<'a> {
+    /// Pools a weighted history, newest first. The model's score weights weigh its parts. `None` if the model knows
+    /// none of the items, or if they cancel out.
+    #[must_use]
+    pub fn from_history(
+        model: &'a EmbeddingModel,
+        taken: impl IntoIterator<Item = (u32, f32)> + Clone,
+    ) -> Option<Self> {
+        Self::with_spectral_weight(model, taken, model.score_weights().spectral)
+    }
+
+    /// The same as [`SimilarityScorer::from_history`], with another weight of the spectral part.
+    pub(crate) fn with_spectral_weight(
+        model: &'a EmbeddingModel,
+        taken: impl IntoIterator<Item = (u32, f32)> + Clone,
+        spectral: f32,
+    ) -> Option<Self> {
+        let (mut query_vector, mut lengths) = model.pool_history_with_norms(taken.clone())?;
+        let second = query_vector.get_mut(model.contrastive_dimensions()..).unwrap_or_default();
+        // A missing part must weigh nothing.
+        let spectral = if second.is_empty() { 0.0 } else { spectral };
+        let unit = match model.spectral_scale() {
+            SpectralScale::OwnItems => {
+                score_unit(second, &mean_spectral_target(model, taken.clone()))
+            }
+            SpectralScale::UnitLength => 1.0,
+        };
+        second.iter_mut().for_each(|value| *value *= spectral / unit);
+        lengths[1] *= unit;
+        Some(Self {
+            model,
+            spectral,
+            query_vector,
+            lengths,
+            recent_items: RecentItems::from_history(model, taken),
+        })
+    }
+
+    /// The user's vector. Its inner product with a target vector is the similarity to the whole history.
+    pub(crate) fn query_vector(&self) -> &[f32] {
+        &self.query_vector
+    }
+
+    /// The query for an index of greatest inner products, over [`EmbeddingModel::indexed_dimensions`].
+    #[must_use]
+    pub fn index_query(&self) -> &[f32] {
+        self.query_vector.get(..self.model.indexed_dimensions()).unwrap_or_default()
+    }
+
+    fn target_vector(&self, item: u32) -> &'a [f32] {
+        self.model.target_vectors().row(item as usize).unwrap_or_default()
+    }
+
+    fn split_parts<'v>(&self, vector: &'v [f32]) -> (&'v [f32], &'v [f32]) {
+        vector.split_at_checked(self.model.contrastive_dimensions()).unwrap_or((vector, &[]))
+    }
+
+    /// Similarity of an item to the whole history: the cosine in the contrastive part, plus the weighted spectral
+    /// part. Unknown items and items that point away get 0.
+    #[must_use]
+    pub fn pooled_similarity(&self, item: u32) -> f32 {
+        dot(self.target_vector(item), &self.query_vector).max(0.0)
+    }
+
+    /// Factor that turns [`SimilarityScorer::pooled_similarity`] into a score without the nearest history item. The
+    /// result is never more than [`SimilarityScorer::score`].
+    pub(crate) fn score_factor(&self) -> f32 {
+        1.0 / (1.0 + NEAREST_WEIGHT + self.spectral)
+    }
+
+    /// The score of an item, from 0 to about 1. It joins the similarities to the whole history and to the nearest recent
+    /// item.
+    #[must_use]
+    pub fn score(&self, item: u32) -> f32 {
+        (self.pooled_similarity(item) + NEAREST_WEIGHT * self.nearest_similarity(item))
+            * self.score_factor()
+    }
+
+    /// The cosine of an item with the nearest recent item, 0 to 1.
+    pub(crate) fn nearest_similarity(&self, item: u32) -> f32 {
+        let (target, _) = self.split_parts(self.target_vector(item));
+        self.recent_items.find_nearest(target).map_or(0.0, |(_, cosine)| cosine)
+    }
+
+    /// The item of a weighted history that adds most to an item's score. `None` if no item adds to it.
+    #[must_use]
+    pub fn explanation_item(
+        &self,
+        item: u32,
+        taken: impl IntoIterator<Item = (u32, f32)>,
+    ) -> Option<u32> {
+        let target = self.split_parts(self.model.target_vectors().row(item as usize)?);
+        let nearest = self.recent_items.find_nearest(target.0);
+        let alone =
+            |other| nearest.filter(|(by, _)| *by == other).map_or(0.0, |(_, cosine)| cosine);
+        let share = |(other, weight): (u32, f32)| {
+            let vector = self.split_parts(self.model.history_vectors().row(other as usize)?);
+            let [first, second] = self.lengths;
+            let spectral = self.spectral * dot(vector.1, target.1) / second;
+            let together = weight * (dot(vector.0, target.0) / first + spectral);
+            Some((other, together + NEAREST_WEIGHT * alone(other)))
+                .filter(|(_, share)| *share > 0.0)
+        };
+        let shares = taken.into_iter().filter_map(share);
+        shares.max_by(|a, b| a.1.total_cmp(&b.1).then(b.0.cmp(&a.0))).map(|(other, _)| other)
+    }
+}
+
+/// Returns the weighted mean of the spectral target vectors of a history.
+pub(crate) fn mean_spectral_target(
+    model: &EmbeddingModel,
+    taken: impl IntoIterator<Item = (u32, f32)>,
+) -> Vec<f32> {
+    let first = model.contrastive_dimensions();
+    let (mut mean, mut total) = (vec![0.0; model.dimensions() - first], NORM_MIN);
+    for (item, weight) in taken.into_iter().filter(|(item, _)| model.has_embedding(*item)) {
+        let target = model.target_vectors().row(item as usize).and_then(|row| row.get(first..));
+        add_scaled(&mut mean, target.unwrap_or_default(), weight);
+        total += weight.abs();
+    }
+    mean.iter_mut().for_each(|value| *value /= total);
+    mean
+}
+
+/// Returns the divisor of [`SpectralScale::OwnItems`]. It is infinite if the user's own items don't score, so that the
+/// spectral part then counts nothing.
+pub(crate) fn score_unit(query: &[f32], mean_target: &[f32]) -> f32 {
+    Some(dot(query, mean_target)).filter(|own| *own > NORM_MIN).unwrap_or(f32::INFINITY)
+}
+
+impl RecentItems {
+    /// Takes the newest items that the user liked. Disliked items must not raise the score of similar ones.
+    fn from_history(model: &EmbeddingModel, taken: impl IntoIterator<Item = (u32, f32)>) -> Self {
+        let mut recent = Self { items: Vec::new(), directions: Vec::new() };
+        let liked =
+            taken.into_iter().filter(|(item, weight)| *weight > 0.0 && model.has_embedding(*item));
+        for (item, _) in liked.take(RECENT_ITEMS_MAX) {
+            let vector = model.history_vectors().row(item as usize).unwrap_or_default();
+            let mut direction =
+                vector.get(..model.contrastive_dimensions()).unwrap_or_default().to_vec();
+            normalize_vector(&mut direction);
+            recent.items.push(item);
+            recent.directions.append(&mut direction);
+        }
+        recent
+    }
+
+    /// Finds the recent item nearest to a target vector, and its cosine of at most 1. The newer of two equal items
+    /// wins. `None` if all point away.
+    fn find_nearest(&self, target: &[f32]) -> Option<(u32, f32)> {
+        let (at, cosine) = dispatch(NearestCosineKernel { directions: &self.directions, target })?;
+        Some((*self.items.get(at)?, cosine.min(1.0))).filter(|(_, cosine)| *cosine > 0.0)
+    }
+}
+
+/// Finds the largest cosine and its position.
+struct NearestCosineKernel<'a> {
+    directions: &'a [f32],
+    target: &'a [f32],
+}
+
+impl SimdKernel for NearestCosineKernel<'_> {
+    type Output = Option<(usize, f32)>;
+
+    #[inline(always)]
+    fn run(self) -> Self::Output {
+        let rows = self.directions.chunks_exact(self.target.len().max(1));
+        let cosines = rows.map(|row| dot(row, self.target)).enumerate();
+        cosines.fold(None, |best: Self::Output, next| match best {
+            Some(best) if best.1 >= next.1 => Some(best),
+            _ => Some(next),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Matrix;
+
+    /// Two tastes at right angles, with two items each. Target and history vectors are equal.
+    fn model() -> EmbeddingModel {
+        let mut values = vec![0.0; 4 * 8];
+        for (row, value) in [(0, 0), (1, 0), (2, 1), (3, 1)] {
+            values[row * 8 + value] = 2.0;
+        }
+        values[8 + 2] = 0.5;
+        let block = Matrix::new(4, 8, values).unwrap();
+        EmbeddingModel::new(block.clone(), block).unwrap()
+    }
+
+    #[test]
+    fn one_item_is_as_near_as_its_cosine() {
+        let model = model();
+        let scorer = SimilarityScorer::from_history(&model, [(0, 1.0)]).unwrap();
+        let (score, pooled) = (scorer.score(1), scorer.pooled_similarity(1));
+        assert!((score - pooled).abs() < 1e-6 && (0.9..1.0).contains(&score), "{score}");
+        assert_eq!(scorer.score(2), 0.0);
+        assert_eq!(scorer.score(9), 0.0, "not known");
+    }
+
+    /// A user with much of one taste and one item of another gets both tastes, each with its own explanation.
+    #[test]
+    fn a_second_taste_is_not_drowned() {
+        let model = model();
+        let taken = [(2, 0.2), (0, 1.0)];
+        let scorer = SimilarityScorer::from_history(&model, taken).unwrap();
+        let other = scorer.score(3);
+        assert!(other > scorer.score_factor() * scorer.pooled_similarity(3) + 0.2, "{other}");
+        assert!(scorer.score(1) > other && scorer.score(1) <= 1.0);
+        assert_eq!(scorer.explanation_item(3, taken), Some(2));
+        assert_eq!(scorer.explanation_item(1, taken), Some(0));
+    }
+
+    /// A disliked item does not raise the score of similar items.
+    #[test]
+    fn dislikes_are_nobody_s_neighbour() {
+        let model = model();
+        let scorer = SimilarityScorer::from_history(&model, [(2, -1.0), (0, 1.0)]).unwrap();
+        assert_eq!(scorer.score(3), 0.0);
+    }
+}

@@ -1,0 +1,129 @@
+//! The features of an item: hashes of its creator, categories, year, type and words.
+
+use std::collections::HashSet;
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::ranking::{ItemMetadata, WORD_LETTERS_MIN};
+use bailiwick_core::rng::{CounterRng, hash_text};
+
+pub(super) const TYPE: &str = "type";
+pub(super) const TAGS: &str = "tags";
+/// The first words of tags and description that count for similarity, and all that a query finds.
+const DESCRIBING_WORDS_MAX: usize = 24;
+const MENTIONED_WORDS_MAX: usize = 150;
+
+/// The place where a feature was found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FeatureKind {
+    Creator,
+    Category,
+    Year,
+    /// A long word of the title.
+    TitleWord,
+    /// The attribute `type`.
+    Type,
+    /// One of the first long words of tags and description.
+    DescribingWord,
+    /// A short word of the title, or a word of a category, the type or the creator.
+    LabelWord,
+    /// Any other word of tags and description.
+    MentionedWord,
+    /// The last word of the title's main part. In `Cove Tent, green` it names the thing.
+    HeadWord,
+}
+
+/// The hash of a feature. Its lowest four bits are its kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct TextFeature(u64);
+
+impl TextFeature {
+    pub(super) fn new(kind: FeatureKind, text: &str) -> Self {
+        Self(hash_text(text) << 4 | kind as u64)
+    }
+
+    pub(super) fn to_bits(self) -> u64 {
+        self.0
+    }
+
+    pub(super) fn is_of(self, kind: FeatureKind) -> bool {
+        self.0 & 15 == kind as u64
+    }
+
+    /// Returns the weight in a similarity. A shared creator counts as two words of the title.
+    pub(super) fn weight(self) -> f32 {
+        const WEIGHTS: [f32; 6] = [2.0, 1.0, 1.0, 1.0, 1.0, 0.2];
+        WEIGHTS.get((self.0 & 15) as usize).copied().unwrap_or_default()
+    }
+}
+
+/// The features of one item.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct ItemFeatures {
+    /// The features, ascending.
+    pub(super) features: Box<[TextFeature]>,
+    /// The factor of the item's similarities.
+    pub(super) scale: f32,
+}
+
+impl ItemFeatures {
+    pub(super) fn from_metadata(item: &ItemMetadata) -> Self {
+        use FeatureKind as Kind;
+        let list_texts = |name| item.find_attribute(name).into_iter().flat_map(|own| own.texts());
+        let mut features = Vec::new();
+        let mut add = |kind, text: &str| features.push(TextFeature::new(kind, text));
+        item.creator.iter().for_each(|name| add(Kind::Creator, &name.to_lowercase()));
+        item.category.iter().for_each(|name| add(Kind::Category, name));
+        list_texts(TYPE).for_each(|name| add(Kind::Type, &name.to_lowercase()));
+        if let Some(day) = item.published.and_then(UnixMillis::utc_date) {
+            add(Kind::Year, &day.year().to_string());
+        }
+        for word in split_words(&item.title) {
+            add(if is_long(&word) { Kind::TitleWord } else { Kind::LabelWord }, &word);
+        }
+        find_head_word(&item.title).iter().for_each(|word| add(Kind::HeadWord, word));
+        for label in
+            item.category.iter().chain(&item.creator).map(Into::into).chain(list_texts(TYPE))
+        {
+            split_words(&label).for_each(|word| add(Kind::LabelWord, &word));
+        }
+        let (tags, mut seen) = (Vec::from_iter(list_texts(TAGS)).join(" "), HashSet::new());
+        let words = split_words(&tags).chain(split_words(&item.description));
+        let mut describing = 0..DESCRIBING_WORDS_MAX;
+        for word in words.filter(|word| seen.insert(hash_text(word))).take(MENTIONED_WORDS_MAX) {
+            let describes = is_long(&word) && describing.next().is_some();
+            add(if describes { Kind::DescribingWord } else { Kind::MentionedWord }, &word);
+        }
+        features.sort_unstable();
+        features.dedup();
+        let size: f32 = features.iter().map(|feature| feature.weight().min(1.0)).sum();
+        // Many items are equally similar. A trace of chance orders them, and not their numbers.
+        let chance = 1.0 + 1e-3 * CounterRng::new(item.id.stable_hash()).draw_centered_f32(0);
+        Self { scale: chance / size.max(1.0).sqrt(), features: features.into() }
+    }
+
+    pub(super) fn has(&self, feature: TextFeature) -> bool {
+        self.features.binary_search(&feature).is_ok()
+    }
+
+    /// Returns the features that count for similarity.
+    pub(super) fn list_weighted(&self) -> impl Iterator<Item = &TextFeature> {
+        self.features.iter().filter(|feature| feature.weight() > 0.0)
+    }
+}
+
+/// Returns the words of a text in lower case.
+pub(super) fn split_words(text: &str) -> impl DoubleEndedIterator<Item = String> {
+    text.split(|c: char| !c.is_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .map(str::to_lowercase)
+}
+
+fn is_long(word: &str) -> bool {
+    word.chars().count() >= WORD_LETTERS_MIN
+}
+
+fn find_head_word(title: &str) -> Option<String> {
+    let main = title.split([',', '(', '|', '–']).next()?.split(" - ").next()?;
+    split_words(main)
+        .rfind(|word| word.chars().count() > 2 && word.chars().all(char::is_alphabetic))
+}

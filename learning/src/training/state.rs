@@ -1,0 +1,256 @@
+//! The state of a training, to save or to send. A resumed training computes the same bits.
+
+use std::borrow::Cow;
+
+use bailiwick_core::ranking::ScoreWeights;
+
+use super::adam::{AdamOptimizer, GradientMoments};
+use crate::training::schedule::TrainingSchedule;
+use crate::training::spectral::{PowerIteration, basis_columns, spectral_rank};
+use crate::{
+    ContrastiveParams, DomainBalancing, EmbeddingModel, LearningError, Matrix, PopulationStats,
+    QuantizationStep, SpectralDecay, TrainingOptions, TrainingRun, WeightSearchResult,
+};
+
+/// The state of a [`TrainingRun`] without its options. `V` holds its values.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TrainingState<V> {
+    /// Population at the start.
+    pub population: PopulationStats,
+    /// Number of finished rounds.
+    pub rounds_done: u32,
+    /// Quantization steps of the next round's updates, as [`QuantizationStep::fraction_bits`].
+    pub quantization_steps: [u8; 2],
+    /// Adam's bias correction.
+    pub decay_powers: [f64; 2],
+    /// Values, in parts whose lengths [`TrainingOptions::state_layout`] gives:
+    ///
+    /// - target vectors, history vectors, and the lengths of the target vectors
+    /// - means and squares of the gradients by target vectors, then by history vectors
+    /// - with a privacy budget, the sum of all history gradients
+    /// - from the first spectral round on, the basis, item scales and eigenvalues
+    /// - from the weight search on, the five score weights, the decay, the number of users, NDCG and recall
+    ///
+    /// The last nine are 0 if too few users took part in the search.
+    pub values: Vec<V>,
+}
+
+/// Number of values of a weight search result.
+const SEARCH_RESULT_VALUES: usize = 9;
+
+fn incompatible_state(why: &'static str) -> LearningError {
+    LearningError::IncompatibleState { why }
+}
+
+impl TrainingOptions {
+    /// Number of values in each part of a [`TrainingState`] after `done` rounds over `items` items. The population is
+    /// the one at the start.
+    #[must_use]
+    pub fn state_layout(&self, population: PopulationStats, items: usize, done: u32) -> Vec<usize> {
+        let schedule = TrainingSchedule::from_options(self, population);
+        let block = items.saturating_mul(self.dimensions);
+        let mut layout = vec![block, block, items, block, block, block, block];
+        layout.extend(self.budget.map(|_| block));
+        if schedule.has_spectrum(done) {
+            let rank = spectral_rank(items, self.dimensions);
+            layout.extend([items.saturating_mul(basis_columns(rank)), items, rank]);
+        }
+        layout.extend(schedule.has_weight_search_result(done).then_some(SEARCH_RESULT_VALUES));
+        layout
+    }
+
+    /// All options as bits. Two builds can resume each other's training if these are equal.
+    #[must_use]
+    pub fn option_bits(&self) -> Vec<u64> {
+        let Self {
+            dimensions,
+            rounds,
+            round_examples,
+            group_examples,
+            contrastive,
+            learning_rate,
+            warm_up,
+            person_items_max,
+            people_min,
+            seed,
+            balance,
+            budget,
+            noise_copies,
+        } = *self;
+        let ContrastiveParams {
+            person_examples_max,
+            negatives,
+            negative_weight,
+            temperature,
+            dropout,
+            contribution_max,
+        } = contrastive;
+        let counts = [dimensions, round_examples, group_examples, person_items_max];
+        let counts = counts.into_iter().chain([person_examples_max, negatives, noise_copies]);
+        let whole = [rounds, warm_up, people_min].map(u64::from);
+        let real = [negative_weight, temperature, contribution_max].map(f64::from);
+        let (epsilon, delta) = budget.map_or((0.0, 0.0), |b| (b.epsilon(), b.delta()));
+        let more = [learning_rate, dropout, DomainBalancing::exponent(balance), epsilon, delta];
+        let real = real.into_iter().chain(more).map(f64::to_bits);
+        counts.map(|count| count as u64).chain(whole).chain([seed]).chain(real).collect()
+    }
+}
+
+impl TrainingRun {
+    /// Population at the start.
+    #[must_use]
+    pub fn population(&self) -> PopulationStats {
+        self.population
+    }
+
+    /// The state that another process needs to resume this training.
+    #[must_use]
+    pub fn to_state(&self) -> TrainingState<Cow<'_, [f32]>> {
+        let AdamOptimizer { lengths, targets, history, decay_powers } = &self.adam;
+        let mut values = vec![
+            self.model.target_vectors().values(),
+            self.model.history_vectors().values(),
+            lengths.as_slice(),
+        ];
+        for GradientMoments { means, squares } in [targets, history] {
+            values.extend([means.values(), squares.values()]);
+        }
+        values.extend(self.history_sum.as_ref().map(Matrix::values));
+        if let Some(PowerIteration { basis, item_scales, eigenvalues }) = &self.spectrum {
+            values.extend([basis.values(), item_scales, eigenvalues]);
+        }
+        let mut values: Vec<Cow<'_, [f32]>> = values.into_iter().map(Cow::Borrowed).collect();
+        values.extend(
+            self.schedule()
+                .has_weight_search_result(self.rounds_done)
+                .then(|| Cow::Owned(search_result_to_values(self.weight_search_result))),
+        );
+        TrainingState {
+            population: self.population,
+            rounds_done: self.rounds_done,
+            quantization_steps: self.quantization_steps.map(QuantizationStep::fraction_bits),
+            decay_powers: [decay_powers.0, decay_powers.1],
+            values,
+        }
+    }
+
+    /// Resumes a training that had the same options.
+    ///
+    /// # Errors
+    /// The errors of [`TrainingRun::start`]. Also [`LearningError::IncompatibleState`],
+    /// [`LearningError::ShapeMismatch`] and [`LearningError::NotFinite`] if no training with these options and items
+    /// can have this state.
+    pub fn resume(
+        options: TrainingOptions,
+        items: usize,
+        state: TrainingState<Vec<f32>>,
+    ) -> Result<Self, LearningError> {
+        options.validate()?;
+        let TrainingState { population, rounds_done, quantization_steps, decay_powers, values } =
+            state;
+        if population.people < options.people_min.into() {
+            let found = population.people as f64;
+            return Err(LearningError::TooFewContributors { found, least: options.people_min });
+        }
+        if rounds_done > options.rounds {
+            return Err(incompatible_state("it has more rounds than there are"));
+        }
+        if !values.iter().map(Vec::len).eq(options.state_layout(population, items, rounds_done)) {
+            return Err(incompatible_state("its values are not as many as they should be"));
+        }
+        let mut values = values.into_iter();
+        let mut next = || values.next().unwrap_or_default();
+        let block = |values| Matrix::new(items, options.dimensions, values);
+        let model = EmbeddingModel::from_raw_vectors(block(next())?, block(next())?)?;
+        let lengths = next();
+        let moments =
+            |means, squares| Ok(GradientMoments { means: block(means)?, squares: block(squares)? });
+        let targets = moments(next(), next())?;
+        let history = moments(next(), next())?;
+        let history_sum = options.budget.map(|_| block(next())).transpose()?;
+        let adam = AdamOptimizer {
+            lengths,
+            targets,
+            history,
+            decay_powers: (decay_powers[0], decay_powers[1]),
+        };
+        adam.validate()?;
+        let columns = basis_columns(spectral_rank(items, options.dimensions));
+        let schedule = TrainingSchedule::from_options(&options, population);
+        let spectrum = schedule.has_spectrum(rounds_done).then(|| {
+            let basis = Matrix::new(items, columns, next())?;
+            PowerIteration { basis, item_scales: next(), eigenvalues: next() }.validate()
+        });
+        let weight_search_result = schedule
+            .has_weight_search_result(rounds_done)
+            .then(|| values_to_search_result(&next()))
+            .transpose()?
+            .flatten();
+        let [Some(targets), Some(history)] = quantization_steps.map(QuantizationStep::new) else {
+            return Err(incompatible_state("its steps are none"));
+        };
+        Ok(Self {
+            options,
+            population,
+            model,
+            adam,
+            rounds_done,
+            history_sum,
+            spectrum: spectrum.transpose()?,
+            weight_search_result,
+            quantization_steps: [targets, history],
+        })
+    }
+}
+
+/// Converts a weight search result to values. They are 0 without a result.
+fn search_result_to_values(result: Option<WeightSearchResult>) -> Vec<f32> {
+    let of = |WeightSearchResult { weights, decay, people, ndcg, recall }: WeightSearchResult| {
+        let rest = [decay.index() as f32, people as f32, ndcg, recall];
+        weights.to_array().into_iter().chain(rest).collect()
+    };
+    result.map_or_else(|| vec![0.0; SEARCH_RESULT_VALUES], of)
+}
+
+fn values_to_search_result(values: &[f32]) -> Result<Option<WeightSearchResult>, LearningError> {
+    let invalid = || incompatible_state("its score weights are invalid");
+    let Some((weights, &[decay, people, ndcg, recall])) = values.split_first_chunk() else {
+        return Err(invalid());
+    };
+    let weights = ScoreWeights::from_array(*weights);
+    if !weights.is_usable() || !values.iter().all(|value| value.is_finite()) {
+        return Err(invalid());
+    }
+    let decay = SpectralDecay::list_all().nth(decay as usize).ok_or_else(invalid)?;
+    let people = people as u64;
+    Ok((people > 0).then_some(WeightSearchResult { weights, decay, people, ndcg, recall }))
+}
+
+impl PowerIteration {
+    /// Refuses negative scales and eigenvalues, which no sum gives.
+    fn validate(self) -> Result<Self, LearningError> {
+        let usable = |value: &f32| value.is_finite() && *value >= 0.0;
+        match self.item_scales.iter().chain(&self.eigenvalues).all(usable) {
+            true => Ok(self),
+            false => Err(incompatible_state("its eigenvalues are invalid")),
+        }
+    }
+}
+
+impl AdamOptimizer {
+    /// Refuses negative lengths and squares, which no step gives.
+    fn validate(&self) -> Result<(), LearningError> {
+        let powers = [self.decay_powers.0, self.decay_powers.1];
+        if !powers.iter().all(|power| (0.0..=1.0).contains(power)) {
+            return Err(incompatible_state("its means are of no number of rounds"));
+        }
+        if !self.lengths.iter().all(|length| length.is_finite() && *length >= 0.0) {
+            return Err(incompatible_state("a vector has no length"));
+        }
+        let squares = [&self.targets, &self.history].map(|moments| moments.squares.values());
+        match squares.into_iter().flatten().all(|&square| square >= 0.0) {
+            true => Ok(()),
+            false => Err(incompatible_state("a square is below 0")),
+        }
+    }
+}
