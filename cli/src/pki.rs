@@ -7,7 +7,7 @@ use bailiwick_core::ids::{ClusterName, DomainId, NodeName, RegionId};
 use bailiwick_net::pki::{self, CertificateLifetimes, PkiError};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
 use bailiwick_node::config::{ConfigErrors, NodeConfig, RawConfig};
-use bailiwick_node::crypto::{SealError, SecretKey, keys};
+use bailiwick_node_users::crypto::{SealError, SecretKey, keys};
 use clap::{Subcommand, ValueEnum};
 
 /// The subcommands of `bailiwick pki`.

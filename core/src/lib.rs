@@ -5,6 +5,7 @@
 
 pub mod circles;
 pub mod error_kind;
+pub mod hash;
 pub mod ids;
 pub mod limits;
 pub mod math;

@@ -92,3 +92,6 @@ pub const TOKEN_LIFE_S_MAX: u64 = 3600;
 pub const REVISION_WAIT_MS_MAX: u64 = 1000;
 /// The largest clock difference at which a node counts as ready, in milliseconds.
 pub const CLOCK_SKEW_MS_MAX: i64 = 2000;
+/// The largest skew of a clock that counts as right, in milliseconds. The travel time of a hello counts as skew, so a
+/// busy node must not look wrong. `/readyz` reports a fifth of it.
+pub const RIGHT_CLOCK_SKEW_MS_MAX: i64 = 5 * CLOCK_SKEW_MS_MAX;

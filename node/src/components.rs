@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bailiwick_net::Mesh;
+use bailiwick_node_users::event_buffer::EventBuffer;
 
 use crate::catalog::ItemCatalog;
 use crate::cluster::{ControlClient, PeerStatuses, RaftGroups};
 use crate::control::ControlState;
 use crate::domain_order::DomainOrder;
-use crate::event_buffer::EventBuffer;
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::machine::LocalMachine;

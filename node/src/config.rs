@@ -22,8 +22,9 @@ pub use self::cluster::{ClusterSettings, RawCluster};
 pub use self::learning::RawLearning;
 pub use self::ranking::{RankingConfig, RawRanking, ValueBounds};
 pub use self::storage::{RawStorage, StorageSettings};
+use bailiwick_node_users::crypto::{KeyFolder, VaultTransit};
+
 use crate::cluster::SeedPeer;
-use crate::crypto::{KeyFolder, VaultTransit};
 use crate::learning::LearningSettings;
 
 /// The default number of users groups in a domain.

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_node_users::crypto::EntropySource;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{FileSystem, RealDisk, SyncMode, WriteAheadLog, WriterMode};
 use ring::rand::SystemRandom;
-
-use crate::crypto::EntropySource;
 
 pub use bailiwick_base::clock::system_clock;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bailiwick_net::metrics::read_resident_bytes;
+use bailiwick_node_users::crypto::KeyRing as _;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
@@ -15,7 +16,6 @@ use prometheus_client::registry::Registry;
 
 use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
-use crate::crypto::KeyRing as _;
 use crate::index_sync::GenerationEvent;
 use crate::proofs::RefusalKind;
 use crate::service::ClusterService;

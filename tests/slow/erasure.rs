@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bailiwick_net::TrustBundle;
-use bailiwick_node::crypto::{DomainSecret, SecretKey};
+use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
 use bailiwick_proto::store::WrappedKey;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};

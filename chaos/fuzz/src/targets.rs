@@ -9,11 +9,11 @@ use bailiwick_ann::{Filter, IndexOptions, LiveIndex, Metric, Predicate, VectorSp
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PackFile;
 use bailiwick_auth::{TokenMinter, TokenSettings, TokenVerifier};
-use bailiwick_node::decision_log;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::store;
 use prost::Message;
 use tempfile::TempDir;
+use bailiwick_node_users::decision_log;
 
 /// A function that decodes one input.
 pub type FuzzTarget = fn(&[u8]);
@@ -97,12 +97,12 @@ fn fuzz_log(bytes: &[u8]) {
 
 fn fuzz_stored_values(bytes: &[u8]) {
     bailiwick_raft::fuzz::decode_applied_state(bytes);
-    bailiwick_node::fuzz::decode_stored_values(bytes);
+    bailiwick_node_users::fuzz::decode_stored_values(bytes);
 }
 
 fn fuzz_receipt(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        bailiwick_node::fuzz::decode_client_texts(text);
+        bailiwick_node_users::fuzz::decode_client_texts(text);
     }
 }
 

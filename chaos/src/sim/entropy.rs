@@ -12,7 +12,7 @@
 
 use std::cell::RefCell;
 
-use bailiwick_node::crypto::{EntropySource, SealError};
+use bailiwick_node_users::crypto::{EntropySource, SealError};
 use parking_lot::Mutex;
 use rand::{RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;

@@ -15,7 +15,7 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::pki::TRUST_DIR;
-use bailiwick_node::crypto::KeyFolder;
+use bailiwick_node_users::crypto::KeyFolder;
 
 use super::args::AccessArgs;
 use super::roster::MachineRoster;

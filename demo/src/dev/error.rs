@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_base::secret::FileError;
 use bailiwick_client::ClientError;
 use bailiwick_net::pki::PkiError;
-use bailiwick_node::crypto::SealError;
+use bailiwick_node_users::crypto::SealError;
 
 use crate::data::DataError;
 

@@ -10,7 +10,7 @@ use bailiwick_client::dev::{DevTokenMinter, StateLayout};
 use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::{ProcessIdentity, ProcessRole};
-use bailiwick_node::crypto::{SecretKey, keys};
+use bailiwick_node_users::crypto::{SecretKey, keys};
 
 use super::args::RunArgs;
 use super::error::DevError;

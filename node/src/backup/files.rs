@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bailiwick_core::ids::{NodeName, UnixMillis};
+use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, LogExpiry, list_files, list_logs};
 use bailiwick_proto::store::BackupManifest;
 
 use super::store::PART_BYTES;
 use super::{BackupError, BackupRound, BackupStore};
-use crate::decision_log::folder::{DECISIONS_DIR, LogExpiry, list_files, list_logs};
 
 pub(super) const MODELS_DIR: &str = "models";
 /// An object can't be appended to. A shorter last part is sent again in each round.

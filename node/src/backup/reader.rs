@@ -2,6 +2,8 @@
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
+use bailiwick_node_users::crypto::{KekRing, keys};
+use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::types::Entry;
 use bailiwick_raft::types::codec::Encode as _;
@@ -14,8 +16,6 @@ use super::files::MODELS_DIR;
 use super::store::{FETCHED_OBJECTS_MAX, SPARE_DIR};
 use super::{BackupError, BackupStore};
 use crate::config::NodeConfig;
-use crate::crypto::{KekRing, keys};
-use crate::decision_log::folder::DECISIONS_DIR;
 
 const SHOWN_FAULTS_MAX: usize = 20;
 

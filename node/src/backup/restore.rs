@@ -13,6 +13,9 @@ use bailiwick_base::durable;
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::ProcessIdentity;
+use bailiwick_node_users::crypto::KeyRing;
+use bailiwick_node_users::decision_log::folder::find_place;
+use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
 use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_proto::store::BackupChain;
 use bailiwick_raft::adapter::log_storage::GroupLog;
@@ -32,10 +35,7 @@ use super::{BackupError, BackupReader};
 use crate::cluster::TERM_JUMP;
 use crate::config::NodeConfig;
 use crate::control::ControlState;
-use crate::crypto::KeyRing;
-use crate::decision_log::folder::find_place;
 use crate::start::replicas::{build_wide_machine, open_group};
-use crate::users::{AppliedPart, RowCipher, UsersMachine};
 
 /// More entries than a group takes between two copies of its log.
 const INDEX_JUMP: u64 = 1 << 24;

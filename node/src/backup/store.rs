@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bailiwick_core::ids::{DomainId, GroupId};
+use bailiwick_node_users::crypto::{DataKey, DomainSecret, SealContext};
 use bailiwick_proto::store::{BackupManifest, Sealed};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
@@ -20,7 +21,6 @@ use ring::rand::SystemRandom;
 
 use super::bucket_state::BucketState;
 use super::{BackupError, BackupPlace, s3};
-use crate::crypto::{DataKey, DomainSecret, SealContext};
 
 /// The plain bytes of an object that is a part of a file.
 pub(super) const PART_BYTES: u64 = 4 << 20;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_node_users::decision_log::folder::LogExpiry;
 use bailiwick_proto::store::BackupManifest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::wal::WriteAheadLog;
@@ -22,7 +23,6 @@ use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
 use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
-use crate::decision_log::folder::LogExpiry;
 use crate::upkeep::BackupState;
 
 /// While the backup fails, the log keeps this many times `snapshot_every` entries for it. Then a new chain is needed.

@@ -4,7 +4,7 @@
 mod store;
 mod transfer;
 
-pub use store::{BlobId, BlobStore, BlobWriter, sha256_of};
+pub use store::{BlobId, BlobStore, BlobWriter};
 pub use transfer::{BlobTransfer, open_bulk_stream};
 
 #[cfg(test)]

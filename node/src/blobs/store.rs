@@ -17,12 +17,6 @@ const READ_BUFFER_BYTES: usize = 1 << 18;
 /// The extensions of unfinished files.
 const UNFINISHED_EXTENSIONS: [&str; 2] = [durable::PARTIAL_EXTENSION, "partial"];
 
-/// Returns the SHA-256 hash of some bytes.
-#[must_use]
-pub fn sha256_of(bytes: &[u8]) -> [u8; HASH_BYTES] {
-    Sha256::digest(bytes).into()
-}
-
 /// The hash and the length of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlobId {

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use bailiwick_core::hash::sha256_of;
+
 use super::*;
 
 const BYTES: &[u8] = b"some bytes that came from a peer, in two parts";

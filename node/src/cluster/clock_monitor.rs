@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
-use bailiwick_core::limits;
+use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_proto::failure::Failure;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -17,9 +17,6 @@ use tokio::time::Instant;
 use crate::cluster::PeerStatuses;
 use crate::environment::Clock;
 
-/// The largest skew of a clock that counts as right, in milliseconds. The travel time of a hello counts as skew, so a
-/// busy node must not look wrong. `/readyz` reports a fifth of it.
-pub(crate) const RIGHT_CLOCK_SKEW_MS_MAX: i64 = 5 * limits::CLOCK_SKEW_MS_MAX;
 /// A measured skew is used for this long. Peers say hello every five seconds.
 const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(1);
 /// After a jump, a node waits this long for a hello. Then it trusts its clock again, since no peer can be reached.

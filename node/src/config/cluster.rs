@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bailiwick_node_users::crypto::VaultTransit;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::ErrorCollector;
-use crate::crypto::VaultTransit;
 
 const ABSENCE_SECONDS_DEFAULT: u32 = 300;
 const CERTIFICATE_SECONDS_DEFAULT: u32 = 7 * 24 * 60 * 60;

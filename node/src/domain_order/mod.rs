@@ -30,13 +30,14 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 pub(crate) use self::leases::LawLeases;
+use bailiwick_node_users::CommandOutcome;
+use bailiwick_node_users::read::{read_home_learning, read_statements};
+use bailiwick_node_users::schema::FORMAT;
+
 use crate::cluster::ControlClient;
 use crate::control::ControlState;
 use crate::environment::Clock;
 use crate::shards::{UserShard, UserShards};
-use crate::users::CommandOutcome;
-use crate::users::read::{read_home_learning, read_statements};
-use crate::users::schema::FORMAT;
 
 /// The time limit of a read or a write of the domain's order.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);

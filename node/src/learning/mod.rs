@@ -61,9 +61,6 @@ pub use participant::masks::{PairMasks, RoundAttempt};
 pub(crate) use participant::terms::privacy_budget;
 pub use participant::terms::{Census, PrivacyTerms, default_options, training_options};
 pub use participant::update_quota::{QuotaExceeded, UpdateCounter, UpdateQuota};
-pub use participant::users::{
-    DepartedUsers, DomainHistories, TrainingDataError, UserHistory, may_train_on,
-};
 pub use release::supervise_models;
 pub use settings::LearningSettings;
 

@@ -13,6 +13,7 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_net::SharedTrust;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
+use bailiwick_node_users::crypto::{KekRing, SecretKey};
 use bailiwick_proto::address::HostAddress;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -23,7 +24,6 @@ use tokio::time::Instant;
 use crate::cluster::{StayBook, UpgradeHold};
 use crate::config::NodeConfig;
 use crate::control::ControlState;
-use crate::crypto::{KekRing, SecretKey};
 use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;
 

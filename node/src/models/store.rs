@@ -6,13 +6,14 @@ use std::io::Read as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::limits;
 use bailiwick_proto::store::{ModelManifest, ModelOrigin};
 use bailiwick_raft::store::StoreError;
 use parking_lot::Mutex;
 
 use super::{ModelFile, ServedModel};
-use crate::blobs::{BlobId, BlobStore, sha256_of};
+use crate::blobs::{BlobId, BlobStore};
 
 /// Locked while a model is read. A file and its parts need several times the model's memory, so nodes of one process
 /// read in turn.

@@ -1,12 +1,12 @@
 //! Tests of model files, the vector index and the shared copies of a model.
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_learning::{EmbeddingModel, ItemNumbering, Matrix, SpectralScale};
 use bailiwick_proto::store::ModelManifest;
 
 use super::*;
-use crate::blobs::sha256_of;
 
 fn item(number: usize) -> ItemId {
     format!("item-{number:02}").parse().unwrap()

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_net::certificates::{FILE_CHECK_INTERVAL, FileStamps};
+use bailiwick_node_users::crypto::{KeyRing as _, SealError};
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
-use crate::crypto::{KeyRing as _, SealError};
 use crate::machine::LocalMachine;
 use crate::service::ClusterService;
 

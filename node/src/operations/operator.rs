@@ -10,6 +10,7 @@ use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{LedgerRefusal, OwnersFile};
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::renewal::ProcessCertificates;
+use bailiwick_node_users::crypto::SecretKey;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::operations_server::Operations;
 use bailiwick_proto::edge::{
@@ -23,7 +24,6 @@ use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response, Status};
 
-use crate::crypto::SecretKey;
 use crate::service::{ClusterService, LawRollout, UserService};
 use crate::upkeep::{RewritePace, Upkeep};
 

@@ -12,6 +12,7 @@ use bailiwick_core::ranking::{
     ExpiryFilter, ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
 };
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
+use bailiwick_proto::validate::EventKind;
 
 use super::evidence::Evidence;
 use super::fit::FitKind;
@@ -21,7 +22,6 @@ use super::seeds::SeedItems;
 use super::sources::{PopularSource, TrendSource};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
 use crate::models::ServedLists;
-use crate::users::EventKind;
 
 /// With fewer cases the priors stay.
 const CASES_MIN: usize = 50;

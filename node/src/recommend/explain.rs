@@ -161,11 +161,11 @@ pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> V
 #[cfg(test)]
 mod tests {
     use bailiwick_core::ids::UnixMillis;
+    use bailiwick_proto::validate::EventKind;
 
     use super::*;
     use crate::catalog::ItemCatalog;
     use crate::recommend::PastInteraction;
-    use crate::users::EventKind;
 
     fn explain(title: &str, kind: EventKind) -> v1::Why {
         let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };

@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::RowId;
-
-use bailiwick_proto::validate::EventKindSet;
+use bailiwick_proto::validate::{EventKind, EventKindSet};
 
 use crate::catalog::CatalogView;
-use crate::users::EventKind;
 
 /// An interaction with an item.
 #[derive(Clone, PartialEq)]

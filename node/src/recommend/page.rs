@@ -4,13 +4,12 @@
 use bailiwick_core::ids::{GroupId, Issuer, Subject};
 use bailiwick_core::limits::PAGED_ITEMS_MAX;
 use bailiwick_core::ranking::{CandidateFilter, ItemMetadata, RowId};
+use bailiwick_node_users::crypto::{DataKey, RowNonce, SealContext, SecretKey};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::Sealed;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
-
-use crate::crypto::{DataKey, RowNonce, SealContext, SecretKey};
 
 type ItemHash = [u8; 6];
 

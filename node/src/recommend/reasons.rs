@@ -1,13 +1,13 @@
 //! The sentences of reasons. Each has a key, by which an app translates it.
 
 use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion, PinnedRow};
+use bailiwick_proto::validate::EventKind;
 
 use super::fit::FitKind;
 use super::sources::{
     AgainSource, BoostSource, CategorySource, EditorialSource, FollowedSource, InterestSource,
     KindSource, LatestSource, PopularSource, QuerySource, TrendSource,
 };
-use crate::users::EventKind;
 
 /// A reason's key and its English text. The title of an item follows the text, if the reason names one.
 pub(super) type Sentence = (&'static str, &'static str);

@@ -19,6 +19,7 @@ use bailiwick_learning::{
     UserItems,
 };
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::EventKind;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
 use super::evidence::Evidence;
@@ -33,7 +34,6 @@ use super::{
 };
 use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
 use crate::models::{ModelFile, ServedLists, ServedModel};
-use crate::users::EventKind;
 
 mod filters;
 mod next_item;

@@ -4,6 +4,8 @@ use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
+use bailiwick_node_users::crypto::{DEFAULT_TENANT, UserDigest};
+use bailiwick_node_users::{StoredRequestFacts, UserClaim};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
@@ -11,8 +13,6 @@ use bailiwick_proto::routes::{AccessRule, PublicRequest};
 use tonic::Request;
 
 use super::ServiceContext;
-use crate::crypto::{DEFAULT_TENANT, UserDigest};
-use crate::users::{StoredRequestFacts, UserClaim};
 
 /// A caller whose token, if there is one, was verified here.
 #[derive(Clone)]

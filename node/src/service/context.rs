@@ -10,11 +10,11 @@ use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::{ApplicableLaw, Service};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::ProcessIdentity;
+use bailiwick_node_users::crypto::EntropySource;
+use bailiwick_node_users::decision_log::{DecisionLog, LogIdKey};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
-use crate::crypto::EntropySource;
-use crate::decision_log::{DecisionLog, LogIdKey};
 use crate::environment::Clock;
 use crate::policy::PolicyResolver;
 

@@ -190,7 +190,10 @@ impl CatalogService {
 
     /// Leaks a user's key into the catalog, for the planted bug [`bailiwick_raft::mutant::Mutant::TellAbroad`].
     #[cfg(any(feature = "mutants", debug_assertions))]
-    pub(super) async fn tell_abroad(&self, user: &crate::crypto::UserKey) -> Result<(), Failure> {
+    pub(super) async fn tell_abroad(
+        &self,
+        user: &bailiwick_node_users::crypto::UserKey,
+    ) -> Result<(), Failure> {
         let key = data_encoding::HEXLOWER.encode(user.as_bytes());
         let item = v1::Item { item: format!("users-eu-{key}"), ..v1::Item::default() };
         let rows = vec![catalog::record_to_row(validate::validate_item(item)?)];

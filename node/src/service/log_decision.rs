@@ -2,6 +2,9 @@
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{Decision, GlobalPrivacyControl, HomeStatus, LimitKind, RequestFacts};
+use bailiwick_node_users::decision_log;
+use bailiwick_node_users::decision_log::PendingRecord;
+use bailiwick_node_users::read::read_decision_subjects;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem, ListLabel};
 use prost::Message as _;
@@ -9,8 +12,6 @@ use prost::Message as _;
 use super::UserAccess;
 use super::caller::VerifiedCaller;
 use super::user::access::LocalUser;
-use crate::decision_log::{self, PendingRecord};
-use crate::users::read::read_decision_subjects;
 
 /// The user, the places and the name of what was decided.
 struct DecisionSubject<'a> {

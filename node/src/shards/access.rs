@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::read::{RowReader, prefix_to_end, touch_rows};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{RowRange, RowsRequest};
 use bailiwick_raft::types::LogVersion;
@@ -18,8 +20,6 @@ use crate::cluster::{
     CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
     forward_command, require_log_version,
 };
-use crate::crypto::UserKey;
-use crate::users::read::{RowReader, prefix_to_end, touch_rows};
 
 /// The time limit of a fetch for a request.
 const READ_TIMEOUT: Duration = Duration::from_millis(300);

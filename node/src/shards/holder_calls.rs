@@ -8,6 +8,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_users::read::copy_rows;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{RowsAnswer, RowsRequest};
 use futures::StreamExt as _;
@@ -20,7 +21,6 @@ use tokio::time::timeout;
 use crate::cluster::wire::call_domestic;
 use crate::cluster::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::ControlState;
-use crate::users::read::copy_rows;
 
 /// The bytes of rows after which an answer ends.
 const PAGE_BYTES: usize = 512 << 10;

@@ -21,9 +21,11 @@ use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
+use bailiwick_node_users as users;
+use bailiwick_node_users::crypto::{DEFAULT_TENANT, DomainSecret, UserKey};
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserReadError, UserRecord};
+
 use crate::cluster::RaftGroups;
-use crate::crypto::{DEFAULT_TENANT, DomainSecret, UserKey};
-use crate::users::{self, CommandBuilder, ItemPopularity, RowCipher, UserReadError, UserRecord};
 
 /// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
 #[derive(Clone)]
@@ -51,12 +53,6 @@ pub struct UserShards {
     pub(crate) groups: RaftGroups,
     /// By the group's number.
     pub(crate) parts: Vec<ShardParts>,
-}
-
-impl From<UserReadError> for Failure {
-    fn from(error: UserReadError) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
 }
 
 impl UserShards {

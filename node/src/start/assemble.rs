@@ -5,6 +5,13 @@ use std::sync::Arc;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
+use bailiwick_node_users::consent_receipt::ReceiptSigner;
+use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
+use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
+use bailiwick_node_users::decision_log::{DecisionLog, LogIdKey};
+use bailiwick_node_users::event_buffer::{BufferBounds, EventBuffer};
+use bailiwick_node_users::revision::RevisionKeys;
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
 use super::NodeServices;
@@ -17,13 +24,8 @@ use crate::cluster::{
 };
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
-use crate::consent_receipt::ReceiptSigner;
-use crate::crypto::{DomainSecret, SecretKey};
-use crate::decision_log::folder::DECISIONS_DIR;
-use crate::decision_log::{DecisionLog, LogIdKey};
 use crate::domain_order::{DomainOrder, LawLeases};
 use crate::environment::Environment;
-use crate::event_buffer::{BufferBounds, EventBuffer};
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers};
@@ -31,7 +33,6 @@ use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
 use crate::recommend::{PageKey, PopularityCache};
-use crate::revision::RevisionKeys;
 use crate::service::{
     AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,
     ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,
@@ -40,7 +41,6 @@ use crate::service::{
 };
 use crate::shards::{HolderClient, ShardParts, UserShards};
 use crate::upkeep::Upkeep;
-use crate::users::{CommandBuilder, ItemPopularity, RowCipher};
 
 /// The keys that services sign and look up with.
 pub(super) struct ServiceKeys<'a> {

@@ -1,12 +1,12 @@
 //! The check of a node's files without a start, for `bailiwick doctor`.
 
 use bailiwick_net::ProcessIdentity;
+use bailiwick_node_users::crypto::keys;
 use bailiwick_raft::store::DataDir;
 use ring::rand::SystemRandom;
 
 use super::StartError;
 use crate::config::NodeConfig;
-use crate::crypto::keys;
 
 /// Checks the keys and the data directory of a node as its start would, without changing them.
 ///

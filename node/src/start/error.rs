@@ -11,14 +11,13 @@ use bailiwick_base::secret::FileError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::quic::QuicError;
 use bailiwick_net::tls::TlsError;
+use bailiwick_node_users::crypto::SealError;
+use bailiwick_node_users::decision_log::chain::ChainError;
+use bailiwick_node_users::event_buffer::BufferError;
 use bailiwick_raft::adapter::state_machine::GroupOpenError;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::data_dir::DataDirError;
 use bailiwick_raft::wal::LogError;
-
-use crate::crypto::SealError;
-use crate::decision_log::chain::ChainError;
-use crate::event_buffer::BufferError;
 
 /// An error that keeps a node from starting.
 #[derive(Debug, thiserror::Error)]

@@ -10,6 +10,10 @@ use bailiwick_auth::TokenVerifier;
 use bailiwick_base::{TaskSupervisor, durable};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
+use bailiwick_node_users::crypto::keys::receipt_public_key;
+use bailiwick_node_users::crypto::{KeyRing, SecretKey};
+use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, add_member};
+use bailiwick_node_users::{ItemPopularity, RowCipher};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::adapter::state_machine::BlockingExecutor;
 use bailiwick_raft::store::data_dir::set_member_aside;
@@ -27,14 +31,10 @@ use crate::cluster::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::control::ControlState;
-use crate::crypto::keys::receipt_public_key;
-use crate::crypto::{KeyRing, SecretKey};
-use crate::decision_log::folder::{DECISIONS_DIR, add_member};
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
 use crate::machine::LocalMachine;
 use crate::peer_rpc::PeerRpcHandler;
 use crate::proofs::RefusalCounters;
-use crate::users::{ItemPopularity, RowCipher};
 
 /// The addresses that a node announces to peers and routers.
 #[derive(Debug, Clone)]

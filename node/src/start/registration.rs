@@ -14,6 +14,7 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::PackFile;
 use bailiwick_ledger::{DomainRecord, LedgerRefusal, NodeRecord, OWNERS_FILE, OwnersFile};
 use bailiwick_net::{ProcessIdentity, TrustBundle};
+use bailiwick_node_users::crypto::DomainSecret;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
@@ -25,7 +26,6 @@ use tokio::time::{sleep, timeout};
 use super::pack_files::read_pack_files;
 use super::{AdvertisedAddresses, NodeComponents, NodeCore, StartError};
 use crate::config::NodeConfig;
-use crate::crypto::DomainSecret;
 use crate::service::ClusterService;
 
 /// The version that a new cluster notes beside its id. No release reads it.

@@ -6,6 +6,8 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::Mesh;
+use bailiwick_node_users as users;
+use bailiwick_node_users::{ItemPopularity, RowCipher, UsersMachine};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::GroupStay;
 use bailiwick_raft::adapter::log_storage::GroupLog;
@@ -27,7 +29,6 @@ use crate::environment::Environment;
 use crate::machine::LocalMachine;
 use crate::peer_rpc::PeerNetworkFactory;
 use crate::proofs::RefusalCounters;
-use crate::users::{self, ItemPopularity, RowCipher, UsersMachine};
 
 /// A group before its Raft runs.
 pub(crate) struct OpenedGroup {

@@ -6,6 +6,11 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::read::{
+    ScannedUser, UserScan, list_expired_rows, list_merged_users, read_last_scan,
+};
+use bailiwick_node_users::{CommandOutcome, RetentionLimits};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{Expire, ExpireUser};
 use bailiwick_raft::types::LogVersion;
@@ -13,12 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::retention::RetentionRules;
 use super::{SCAN_GAP_MS_MAX, Upkeep, broken, count_trace_days, find_clock_jump};
-use crate::crypto::UserKey;
 use crate::service::UserShard;
-use crate::users::read::{
-    ScannedUser, UserScan, list_expired_rows, list_merged_users, read_last_scan,
-};
-use crate::users::{CommandOutcome, RetentionLimits};
 
 const SCANNED_USERS_PER_STEP: usize = 1024;
 const USERS_PER_COMMAND: usize = 64;

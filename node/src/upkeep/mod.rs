@@ -28,12 +28,12 @@ pub use self::rewrite::RewritePace;
 pub(crate) use self::rewrite::take_snapshot;
 pub(crate) use self::status::BackupState;
 pub use self::status::UpkeepStatus;
-use crate::backup::BackupWriter;
+use bailiwick_node_users::read::{RowReader, list_erasures, read_last_scan};
 
+use crate::backup::BackupWriter;
 use crate::components::NodeComponents;
 use crate::policy::PolicyResolver;
 use crate::service::ErasureService;
-use crate::users::read::{RowReader, list_erasures, read_last_scan};
 
 /// The longest pause between two looks at what is due.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(10);

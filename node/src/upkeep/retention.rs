@@ -7,15 +7,15 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::RetentionLaw;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::read::{DueData, RowReader, ScannedUser, UserScan};
+use bailiwick_node_users::{RetentionLimits, RowCipher, StoredRequestFacts, UserReadError};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
 
 use super::Upkeep;
-use crate::crypto::UserKey;
 use crate::service::UserShard;
-use crate::users::read::{DueData, RowReader, ScannedUser, UserScan};
-use crate::users::{RetentionLimits, RowCipher, StoredRequestFacts, UserReadError};
 
 /// The users of a group from which a count estimates.
 const SAMPLED_USERS_MAX: usize = 10_000;

@@ -10,6 +10,8 @@ use bailiwick_base::clock::system_clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_SECONDS;
+use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
+use bailiwick_node_users::read::{RowReader, read_last_scan};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::CleanMark;
 use bailiwick_raft::store::data_dir::remove_tree;
@@ -20,9 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Upkeep, broken, find_clock_jump};
 use crate::cluster::RaftGroup;
-use crate::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
 use crate::shards::UserShard;
-use crate::users::read::{RowReader, read_last_scan};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! The regulator's report over some days, and a replay that meets a wrong decision.
 
 use bailiwick_core::policy::AgeBand;
-use bailiwick_node::decision_log::{PendingRecord, read_records};
+use bailiwick_node_users::decision_log::{PendingRecord, read_records};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::audit_server::Audit as _;
 use bailiwick_proto::v1::person_server::Person as _;

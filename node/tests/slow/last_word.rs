@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::rng::CounterRng;
-use bailiwick_node::learning::{RetrainingSchedule, may_train_on};
+use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_node::upkeep::ScanOrder;
-use bailiwick_node::users::{UserRecord, read};
+use bailiwick_node_users::training::may_train_on;
+use bailiwick_node_users::{UserRecord, read};
 
 use self::calls::{ServerKeys, create_keys};
 use self::model::{Act, Call, Home, PersonModel};

@@ -2,7 +2,7 @@
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node::upkeep::ScanOrder;
-use bailiwick_node::users::read::{GroupCount, read_counts};
+use bailiwick_node_users::read::{GroupCount, read_counts};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::imports_client::ImportsClient;

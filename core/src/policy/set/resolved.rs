@@ -141,8 +141,6 @@ impl ResolvedPack {
 
     /// Returns the domain that stores linked data of the pack's residents.
     #[must_use]
-    /// Returns the domain that the place's packs name.
-    #[must_use]
     pub fn domain(&self) -> Option<&DomainId> {
         self.chain.iter().find_map(|file| file.domain())
     }

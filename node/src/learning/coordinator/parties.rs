@@ -7,6 +7,7 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_learning::{
     DomainUpdate, InteractionMatrix, LearningError, QuantizationStep, QuantizedUpdate,
 };
+use bailiwick_node_users::training::TrainingDataError;
 use bailiwick_proto::failure::Failure;
 use futures::future::try_join_all;
 
@@ -15,7 +16,6 @@ use super::session::SessionError;
 use crate::learning::wire::model_to_chunks;
 use crate::learning::{
     Census, FederatedLearning, MaskedUpdate, PrivacyTerms, RoundAttempt, SecureAggregator,
-    TrainingDataError,
 };
 
 /// The domains that give the updates of a session.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::ranking::ScoreWeights;
@@ -22,7 +23,6 @@ use bailiwick_proto::store::{
 use tokio::time::sleep;
 
 use super::session::SessionError;
-use crate::blobs::sha256_of;
 use crate::learning::checkpoint::LoadedCheckpoint;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::coordinator::participant_client::ParticipantError;

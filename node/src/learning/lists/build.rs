@@ -8,17 +8,18 @@ use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{
     DomainLists, EventTimeline, ItemNumbering, OrderCounts, TimedHistory, count_test_items,
 };
+use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
+use bailiwick_node_users::training::{TrainingDataError, UserHistory};
+use bailiwick_node_users::{ItemPopularity, release_popular_items, share_counts};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 
 use super::counts::DomainCounts;
 use super::rough::{build_rough, number_kinds};
-use crate::learning::{FederatedLearning, TrainingDataError, UserHistory};
+use crate::learning::FederatedLearning;
 use crate::models::ServedLists;
 use crate::recommend::BlendLesson;
 use crate::shards::UserShard;
-use crate::users::read::{GroupCounts, RowReader, read_counts};
-use crate::users::{ItemPopularity, release_popular_items, share_counts};
 
 /// Lists that are not served yet, with the data that they were built from.
 pub(super) struct ListsDraft {

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_learning::{DailyCount, ItemNumbering, OrderCounts, OrderPair, count_proven_users};
-
-use crate::users::read::{GroupCount, GroupCounts};
+use bailiwick_node_users::read::{GroupCount, GroupCounts};
 
 /// The counts of a whole domain.
 pub(super) struct DomainCounts {

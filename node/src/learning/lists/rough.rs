@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_learning::{CountedItem, ItemNumbering, RoughCounts};
+use bailiwick_node_users::training::UserHistory;
 
 use super::build::ListedItem;
 use super::counts::DomainCounts;
-use crate::learning::UserHistory;
 
 /// Numbers the kinds of a catalog. The result has each number by the kind's hash.
 pub(super) fn number_kinds(items: &[ListedItem]) -> BTreeMap<u64, u32> {

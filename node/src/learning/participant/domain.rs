@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_learning::{ContrastiveParams, EmbeddingModel, ItemNumbering, TrainingRound};
+use bailiwick_node_users::training::TrainingDataError;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 use ring::rand::SystemRandom;
@@ -14,7 +15,6 @@ use crate::control;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId};
 use crate::learning::participant::contributor::{ContributorError, MaskedContributor};
-use crate::learning::participant::users::TrainingDataError;
 use crate::learning::{
     AggregationError, Census, KeyExchange, MaskedUpdate, PrivacyTerms, RoundAttempt, RunId,
     UpdateQuota,
@@ -49,14 +49,6 @@ impl From<AggregationError> for Failure {
 impl From<ContributorError> for Failure {
     fn from(error: ContributorError) -> Self {
         Self::new(error.kind(), error.to_string())
-    }
-}
-
-impl From<TrainingDataError> for Failure {
-    /// Hides the error's own text, which may contain a user's data. A failure goes to the coordinator, perhaps
-    /// abroad, and into `control`.
-    fn from(error: TrainingDataError) -> Self {
-        Self::new(error.kind(), "the people of this domain can't be read")
     }
 }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::DomainId;
+use bailiwick_node_users::crypto::SecretKey;
 use ring::agreement::{self, EphemeralPrivateKey, UnparsedPublicKey, X25519};
 use ring::rand::SecureRandom;
 
-use crate::crypto::SecretKey;
 use crate::learning::{AggregationError, PairMasks};
 
 /// The id that a key exchange is bound to. It is the id of the session, so no two sessions share a secret.

@@ -6,10 +6,10 @@ use std::fmt;
 
 use bailiwick_core::ids::DomainId;
 use bailiwick_learning::QuantizedUpdate;
+use bailiwick_node_users::crypto::SecretKey;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
 
-use crate::crypto::SecretKey;
 use crate::learning::{AggregationError, MaskedUpdate};
 
 /// A round, and the number of the attempt at it.

@@ -8,7 +8,6 @@ pub(crate) mod server;
 pub(crate) mod terms;
 pub(crate) mod training_data;
 pub(crate) mod update_quota;
-pub(crate) mod users;
 
 #[cfg(test)]
 mod tests;

@@ -11,19 +11,19 @@ use bailiwick_learning::{
     CircleTerms, InteractionMatrix, ItemNumbering, ProbeSampler, TasteGroups, TextIndex,
     TrainingOptions, count_test_items,
 };
+use bailiwick_node_users::read::RowReader;
+use bailiwick_node_users::training::{
+    DepartedUsers, DomainHistories, TrainingDataError, UserHistory, build_matrix, may_train_on,
+};
+use bailiwick_node_users::{RowCipher, TrainingProfile};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 
 use super::domain::TrainingSession;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::CALL_TIMEOUT;
-use crate::learning::{
-    DepartedUsers, DomainHistories, FederatedLearning, PrivacyTerms, TrainingDataError,
-    UserHistory, may_train_on, training_options,
-};
+use crate::learning::{FederatedLearning, PrivacyTerms, training_options};
 use crate::shards::UserShard;
-use crate::users::read::RowReader;
-use crate::users::{RowCipher, TrainingProfile};
 
 /// The number of items whose texts are read in one view of the catalog. Writers wait meanwhile.
 const TEXTS_PER_VIEW: usize = 2000;
@@ -62,17 +62,6 @@ impl ItemGroups {
 
 pub(crate) fn count_interactions(users: &[UserHistory]) -> usize {
     users.iter().map(|user| user.items.len()).sum()
-}
-
-/// Builds the matrix of users with these tags and items.
-pub(crate) fn build_matrix(
-    numbering: &ItemNumbering,
-    users: impl IntoIterator<Item = (u64, Vec<u32>)>,
-) -> Result<InteractionMatrix, TrainingDataError> {
-    let (mut matrix, most) =
-        (InteractionMatrix::new(numbering.len()), TrainingOptions::default().person_items_max);
-    users.into_iter().try_for_each(|(tag, items)| matrix.push_with_tag(tag, &items, most))?;
-    Ok(matrix)
 }
 
 impl FederatedLearning {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_learning::GroupComparison;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
@@ -10,7 +11,7 @@ use bailiwick_proto::store::{ModelManifest, StoredGroupFigures, StoredModelCard}
 use prost::Message as _;
 use tokio::time::timeout;
 
-use crate::blobs::{BlobId, sha256_of};
+use crate::blobs::BlobId;
 use crate::learning::learner::{FORMAT, FederatedLearning, draw_random_id};
 
 /// A status waits this long for a card from another node.

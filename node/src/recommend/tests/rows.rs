@@ -1,5 +1,6 @@
 //! Tests of what a request and an operator can ask of a row.
 
+use bailiwick_node_users::crypto::SecretKey;
 use bailiwick_proto::store::NamedRowRow;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
@@ -7,7 +8,6 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::FORMAT;
 use crate::catalog::testing::CatalogReplica;
-use crate::crypto::SecretKey;
 use crate::recommend::{PageKey, check_against_catalog, list_notices};
 
 /// Returns a café whose row `menu` has a definition.

@@ -12,6 +12,8 @@ use bailiwick_core::ranking::{ItemLookup as _, RowId};
 use bailiwick_core::report::{CensusCell, day_to_month, measure_list};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::decision_log::LogIdKey;
+use bailiwick_node_users::{ConsentState, census_to_row};
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{CensusChange, CensusLabel};
 use parking_lot::Mutex;
@@ -19,10 +21,8 @@ use prost::Message as _;
 
 use super::{AuditService, is_probe};
 use crate::catalog::CatalogView;
-use crate::decision_log::LogIdKey;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::users::{ConsentState, census_to_row};
 
 /// A node looks this often whether the day has ended, and hands its counts in at every twelfth look.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -10,19 +10,19 @@ use bailiwick_core::policy::{AgeBand, Decision, Ratio, RequestFacts, decide_with
 use bailiwick_core::ranking::RowId;
 use bailiwick_core::report::MeanEstimate;
 use bailiwick_core::rng::CounterRng;
+use bailiwick_node_users::read::{RowReader, ScannedUser, UserScan};
+use bailiwick_node_users::training::may_train_on;
+use bailiwick_node_users::{RowCipher, TrainingProfile, UserRecord};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::RecommendQuery;
 use bailiwick_proto::{v1, validate};
 
 use super::AuditService;
 use super::figures::round_figure;
-use crate::learning::may_train_on;
 use crate::recommend::{HistoryDisclosure, RecommendationInput, ShownItems, recommend_items};
 use crate::service::RecommendService;
 use crate::service::user::context::build_history;
 use crate::shards::UserShard;
-use crate::users::read::{RowReader, ScannedUser, UserScan};
-use crate::users::{RowCipher, TrainingProfile, UserRecord};
 
 /// The histories of one check, unless `k_min` asks for more.
 const HISTORIES: usize = 50;

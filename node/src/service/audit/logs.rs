@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::decision_log::folder::LogFileName;
+use bailiwick_node_users::decision_log::{check_file, count_sealed};
+use bailiwick_node_users::read::read_log_heads;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LogHeadRow;
 use bailiwick_proto::{v1, validate};
@@ -14,10 +17,7 @@ use tokio::time::Instant;
 
 use super::AuditService;
 use super::replay::DecisionReplayer;
-use crate::decision_log::folder::LogFileName;
-use crate::decision_log::{check_file, count_sealed};
 use crate::service::export::{PART_BYTES, describe_head};
-use crate::users::read::read_log_heads;
 
 /// An answer begins no further file after this time.
 const PAGE_TIME: Duration = Duration::from_secs(10);
@@ -171,7 +171,7 @@ impl AuditService {
         self.check_signature(page, path, &heads);
         let mut replayer = page.replayer.take();
         let check = move || {
-            let replay = |record: crate::decision_log::LoggedRecord<'_>| {
+            let replay = |record: bailiwick_node_users::decision_log::LoggedRecord<'_>| {
                 replayer.iter_mut().for_each(|replayer| replayer.replay(record));
             };
             (check_file(&bytes, &heads, replay), replayer)

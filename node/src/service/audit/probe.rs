@@ -3,7 +3,9 @@
 //! A search that took any bytes would tell its caller whether a real name is in a domain's files. So the id and the marker
 //! are hashes of a seed, and the person's home signs the start of the row key.
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject};
+use bailiwick_node_users::crypto::UserKey;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ProbeBody, SignedProbe};
 use bailiwick_proto::v1;
@@ -11,8 +13,6 @@ use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use prost::Message as _;
 
 use super::AuditService;
-use crate::blobs::sha256_of;
-use crate::crypto::UserKey;
 use crate::service::caller::VerifiedCaller;
 
 /// The issuer under whose name made-up persons are known. No real user has it.

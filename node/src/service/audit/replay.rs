@@ -8,10 +8,10 @@ use bailiwick_core::policy::{
     ApplicableLaw, Decision, DecisionInput, PackSet, ReasonCode, decide, decide_with,
 };
 use bailiwick_ledger::Ledger;
+use bailiwick_node_users::decision_log::{LoggedRecord, record_to_input};
 use bailiwick_proto::store::DecisionRecord;
 use bailiwick_proto::v1;
 
-use crate::decision_log::{LoggedRecord, record_to_input};
 use crate::service::log_decision::decided_pack;
 use crate::service::user_controls::time_to_rfc3339;
 

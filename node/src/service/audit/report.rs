@@ -9,6 +9,7 @@ use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::release_cells;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::read::{RowReader, read_census};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{CaseRow, CensusLabel};
 use bailiwick_proto::{v1, validate};
@@ -19,7 +20,6 @@ use super::{AuditService, name_counted_place};
 use crate::service::desk::CaseKind;
 use crate::service::report::format_day;
 use crate::service::user_controls::time_to_rfc3339;
-use crate::users::read::{RowReader, read_census};
 
 const DAYS_DEFAULT: u32 = 30;
 /// No cell is kept longer.

@@ -8,9 +8,12 @@ use std::time::Duration;
 
 use bailiwick_base::marker_watch::{LOG_WATCH, MarkerWatch};
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_users::DeclaredInterests;
+use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceErasureRequest;
 use bailiwick_proto::request_check::CheckedRequest as _;
@@ -21,12 +24,9 @@ use prost::Message as _;
 
 use super::AuditService;
 use super::probe::MadeUpPerson;
-use crate::blobs::sha256_of;
 use crate::cluster::wire::call_domestic;
 use crate::metrics::NodeMetrics;
 use crate::service::user::access::LocalUser;
-use crate::users::DeclaredInterests;
-use crate::users::read::has_rows;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(50);
 const PART_BYTES: u64 = 1 << 20;

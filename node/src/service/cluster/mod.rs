@@ -14,6 +14,7 @@ use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
 use bailiwick_proto::v1::cluster_server::Cluster;
@@ -29,7 +30,6 @@ use super::grpc::RpcResult;
 use super::remote_domain::call_node;
 use crate::cluster::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use crate::control::{ControlState, ControlView};
-use crate::crypto::KeyRing as _;
 use crate::domain_order::DomainOrder;
 use crate::machine::{LocalMachine, Severity};
 

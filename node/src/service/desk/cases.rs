@@ -6,6 +6,8 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::CommandTime;
+use bailiwick_node_users::read::{StoredCase, read_cases, read_complaints};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::users_command::Change;
@@ -21,8 +23,6 @@ use crate::service::audit::{is_probe, name_counted_place};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 use crate::service::user_controls::time_to_rfc3339;
-use crate::users::CommandTime;
-use crate::users::read::{StoredCase, read_cases, read_complaints};
 
 const LISTED_CASES_MAX: usize = 200;
 

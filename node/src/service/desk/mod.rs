@@ -14,11 +14,12 @@ use bailiwick_proto::{v1, validate};
 use tonic::{Request, Response};
 
 pub(super) use self::cases::CaseKind;
+use bailiwick_node_users::read::{has_traces, read_cases, read_erased_at};
+
 use super::UserService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
-use crate::users::read::{has_traces, read_cases, read_erased_at};
 
 /// A request of staff, and the user whom it is about.
 struct DeskCall {

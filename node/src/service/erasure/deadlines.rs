@@ -1,29 +1,9 @@
 //! Finds the erasures that near the deadline of their pack, and are not done.
 
-use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::ErasureProgress;
 
 use super::ErasureService;
 use crate::service::UserShard;
-use crate::users::ErasureProgress;
-
-/// An erasure is near its deadline once this share of its time is left.
-const LEFT_SHARE_DIVISOR: i64 = 6;
-/// Only the user can make another domain confirm. So a slice stops counting this long after the deadline.
-const SLICE_ALERT_MS: i64 = 7 * DAY_MS;
-
-impl ErasureProgress {
-    fn waits_abroad(&self, now: UnixMillis) -> bool {
-        self.slices.iter().any(|(_, erased)| erased.is_none())
-            && now < self.due_at.plus_ms(SLICE_ALERT_MS)
-    }
-
-    /// Returns whether the erasure is near its deadline or past it, unless it is done with all up to `done_index`.
-    pub(crate) fn may_be_late(&self, done_index: Option<u64>, now: UnixMillis) -> bool {
-        self.due_at.0 - now.0 < (self.due_at.0 - self.asked_at.0) / LEFT_SHARE_DIVISOR
-            && (Some(self.log_index) > done_index || self.waits_abroad(now))
-    }
-}
 
 impl ErasureService {
     /// Counts those of a group's erasures that may be late, and are not done.

@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
+use bailiwick_node_users::crypto::{SealContext, UserKey};
+use bailiwick_node_users::read::{
+    has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
+};
+use bailiwick_node_users::{ErasureProgress, GUESTS_MAX, UserErasure};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LinkedErasure, Sealed, UserName};
 use futures::future::join_all;
 use prost::Message as _;
 
 use super::{ErasureReceiptId, ErasureService};
-use crate::crypto::{SealContext, UserKey};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;
 use crate::service::{UserAccess, UserShard};
-use crate::users::read::{has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure};
-use crate::users::{ErasureProgress, GUESTS_MAX, UserErasure};
 
 /// The erasure of one id, with the group that has its row.
 pub(super) struct LocatedErasure {

@@ -16,19 +16,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_node_users as users;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::event_buffer::EventBuffer;
+use bailiwick_node_users::read::RowReader;
+use bailiwick_node_users::training::may_train_on;
+use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadError};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
 use futures::future::join_all;
-
-use merged_users::{LinkedErasures, LocatedErasure};
 use prost::Message as _;
-use status::{KeptDays, is_member_done, stores_to_proto};
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
@@ -36,14 +40,11 @@ use super::remote_domain::{FORMAT, call_node};
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
 use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
-use crate::blobs::sha256_of;
 use crate::cluster::StayBook;
-use crate::crypto::UserKey;
-use crate::event_buffer::EventBuffer;
-use crate::learning::{FederatedLearning, may_train_on};
+use crate::learning::FederatedLearning;
 use crate::upkeep::{UpkeepStatus, count_trace_days};
-use crate::users::read::RowReader;
-use crate::users::{self, CommandTime, ErasureProgress, UserErasure, UserReadError};
+use merged_users::{LinkedErasures, LocatedErasure};
+use status::{KeptDays, is_member_done, stores_to_proto};
 
 /// The id of an erasure receipt.
 pub(super) struct ErasureReceiptId([u8; 16]);

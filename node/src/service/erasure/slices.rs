@@ -10,6 +10,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{RpcMethod, VerifiedPeer};
+use bailiwick_node_users::UserErasure;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
 use bailiwick_proto::v1;
@@ -21,8 +22,6 @@ use crate::service::ErasureService;
 use crate::service::remote_domain::FORMAT;
 use crate::service::user::access::LocalUser;
 use crate::service::user_controls::time_to_rfc3339;
-
-use crate::users::UserErasure;
 
 /// The most erasures in the queue of this node. Any other erasure continues when its receipt is read.
 const PENDING_ERASURES_MAX: usize = 1024;

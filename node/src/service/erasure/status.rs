@@ -4,11 +4,11 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::ErasureProgress;
 use bailiwick_proto::peer::ErasureAnswer;
 use bailiwick_proto::v1;
 
 use crate::service::user_controls::time_to_rfc3339;
-use crate::users::ErasureProgress;
 
 /// A store with user data: its contents, the test for a finished erasure, and the reason why data is still there.
 struct UserDataStore {

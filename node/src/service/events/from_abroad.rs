@@ -4,6 +4,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
+use bailiwick_node_users::{CommandOutcome, CommandRefusal, CountingPolicy, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Instruction;
 use bailiwick_proto::store::{ChangeOrigin, EventRow};
@@ -13,7 +14,6 @@ use super::store::add_outcome;
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::{CommandOutcome, CommandRefusal, CountingPolicy, EventKind, UserEvent};
 
 impl EventService {
     pub(in crate::service) async fn store_foreign_instructions(

@@ -2,7 +2,6 @@
 //! home. Rows can make what is stored of a user stricter, but never laxer.
 
 use std::collections::BTreeMap;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +13,10 @@ use bailiwick_core::policy::{
     AgeAssurance, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
 };
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::{
+    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ConsentState, EventKind, KnownUser,
+    StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
@@ -29,10 +32,6 @@ use super::{EventService, PendingEvents, RecordError};
 use crate::control::ControlState;
 use crate::service::grpc::{RpcResult, collect_stream};
 use crate::service::user::access::LocalUser;
-use crate::users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ConsentState, EventKind, KnownUser,
-    StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
-};
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
 const CONCURRENT_USERS: usize = 64;

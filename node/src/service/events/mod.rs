@@ -40,6 +40,12 @@ use tonic::{Request, Response};
 pub use self::import::ImportService;
 #[cfg(any(feature = "mutants", debug_assertions))]
 use super::CatalogService;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::event_buffer::EventBuffer;
+use bailiwick_node_users::{
+    CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent, is_younger,
+};
+
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
@@ -47,11 +53,6 @@ use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::catalog::ItemCatalog;
 use crate::cluster::ClockMonitor;
 use crate::cluster::RaftGroup;
-use crate::crypto::UserKey;
-use crate::event_buffer::EventBuffer;
-use crate::users::{
-    CommandOutcome, EventKind, StoredRequestFacts, UserClaim, UserEvent, is_younger,
-};
 
 /// The events of one request that are not stored yet.
 struct PendingEvents {

@@ -9,6 +9,8 @@ use bailiwick_core::ids::EventId;
 use bailiwick_core::limits;
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::read::read_line_states;
+use bailiwick_node_users::{EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{JointBuyers, MarkedLine, OrdersChange};
@@ -17,8 +19,6 @@ use tokio::time::timeout;
 
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
-use crate::users::read::read_line_states;
-use crate::users::{EventKind, UserEvent};
 
 /// The lines of one user's purchases and refunds by their events, each in the state that it had before.
 pub(super) type OrderLines = BTreeMap<EventId, MarkedLine>;

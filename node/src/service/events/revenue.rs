@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::limits;
+use bailiwick_node_users::{decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{EventRow, RevenueChange};
 use bailiwick_raft::types::LogVersion;
 
 use super::from_abroad::error_to_failure;
 use super::{EventService, PendingEvents};
-use crate::users::{decode_anonymous_outcome, retry_time};
 
 impl EventService {
     /// Books one user's purchases and refunds, each in the group that has the marks of its list.

@@ -2,12 +2,12 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
+use bailiwick_node_users::{EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 
 use super::orders::OrderLines;
 use super::{EventService, PendingEvents};
-use crate::users::{EventKind, UserEvent};
 
 /// The events of one user. Those that may not be stored are in no list.
 #[derive(Default)]

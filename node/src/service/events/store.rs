@@ -6,6 +6,10 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
+use bailiwick_node_users::{
+    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, EventKind,
+    UserEvent, decode_anonymous_outcome, retry_time,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::MarkedLine;
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -19,10 +23,6 @@ use super::sorting::SortedEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::UserShard;
 use crate::service::user::access::{BUILD_ATTEMPTS_MAX, lacks_quorum};
-use crate::users::{
-    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, EventKind,
-    UserEvent, decode_anonymous_outcome, retry_time,
-};
 
 /// The outcomes of one user's events, each with the log index of its last command.
 #[derive(Default)]

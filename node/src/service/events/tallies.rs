@@ -8,6 +8,7 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits;
 use bailiwick_core::report::TallyKind;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::{CommandOutcome, EventKind, decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::{v1, validate};
@@ -18,7 +19,6 @@ use prost::Message as _;
 use super::EventService;
 use super::from_abroad::error_to_failure;
 use crate::service::caller::VerifiedCaller;
-use crate::users::{CommandOutcome, EventKind, decode_anonymous_outcome, retry_time};
 
 /// A node that dies loses the lists of this time from the report.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);

@@ -6,6 +6,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement};
 use bailiwick_net::{RpcMethod, RpcReply};
+use bailiwick_node_users::{CommandOutcome, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
 
@@ -13,7 +14,6 @@ use super::EventService;
 use super::store::StoredEvents;
 use crate::service::caller::VerifiedCaller;
 use crate::service::remote_domain::FORMAT;
-use crate::users::{CommandOutcome, EventKind, UserEvent};
 
 /// The time for the way home and a write there. A router gives the whole request one second.
 const HOME_TIMEOUT: Duration = Duration::from_millis(500);

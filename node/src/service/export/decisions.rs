@@ -12,6 +12,9 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
+use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
@@ -22,13 +25,10 @@ use tokio::time::{Instant, timeout};
 use super::ScanQueue;
 use crate::cluster::wire::call_domestic;
 use crate::control::ControlState;
-use crate::crypto::UserKey;
-use crate::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
 use crate::service::UserAccess;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;
 use crate::service::user_controls::time_to_rfc3339;
-use crate::users::read::{read_decision_subjects, read_unlinked_at};
 
 /// A node begins no further file of its log after this time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(1);

@@ -11,13 +11,13 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_users::decision_log::folder::{find_place, list_files, list_logs};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::DecisionFiles;
 use prost::Message as _;
 
 use super::DecisionFinder;
-use crate::decision_log::folder::{find_place, list_files, list_logs};
 use crate::service::remote_domain::call_node;
 
 pub(in crate::service) const PART_BYTES: usize = 512 << 10;

@@ -17,13 +17,14 @@ pub(crate) use self::decisions::DecisionFinder;
 pub(super) use self::handover::PART_BYTES;
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
+use bailiwick_node_users::read::{EventReader, TimePosition, has_rows, read_complaints};
+use bailiwick_node_users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
+
 use super::UserService;
 use super::caller::VerifiedCaller;
 use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
-use crate::users::read::{EventReader, TimePosition, has_rows, read_complaints};
-use crate::users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
 
 /// The bytes of a page's events. The rest of a message is for blocks and decisions.
 const PAGE_BYTES_MAX: usize = 12 << 20;

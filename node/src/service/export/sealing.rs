@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::policy::LimitKind;
+use bailiwick_node_users::decision_log::folder::{LogExpiry, LogFileName, list_logs};
+use bailiwick_node_users::decision_log::{count_sealed, extend_digest, read_unsealed};
+use bailiwick_node_users::read::read_log_heads;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::LogHead;
@@ -11,10 +15,6 @@ use bailiwick_raft::types::LogVersion;
 
 use super::DecisionFinder;
 use super::handover::read_files;
-use crate::blobs::sha256_of;
-use crate::decision_log::folder::{LogExpiry, LogFileName, list_logs};
-use crate::decision_log::{count_sealed, extend_digest, read_unsealed};
-use crate::users::read::read_log_heads;
 
 /// A node can change its newest decisions for this long.
 const SEAL_INTERVAL: Duration = Duration::from_secs(15);

@@ -8,13 +8,12 @@ use bailiwick_core::policy::{
     ApplicableLaw, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
     shipped_cases,
 };
+use bailiwick_node_users::decision_log::folder::{list_logs, list_record_files};
+use bailiwick_node_users::decision_log::{LoggedRecord, record_to_input, visit_records};
 use bailiwick_proto::peer::ReplayedGroup;
 use bailiwick_proto::store::DecisionRecord;
 use bailiwick_proto::v1;
 use jiff::civil::Date;
-
-use crate::decision_log::folder::{list_logs, list_record_files};
-use crate::decision_log::{LoggedRecord, record_to_input, visit_records};
 
 /// The most pairs of home and location whose laws are kept resolved.
 const PAIRS_MAX: usize = 4096;

@@ -1,9 +1,14 @@
 //! The part of a former home in a move: it hands over, and then erases. It writes nothing about a user that it lacks.
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_node_users::{
+    BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
+    UserRecord, read,
+};
 use bailiwick_proto::export::MovingHistory;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
@@ -16,14 +21,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
-use crate::blobs::sha256_of;
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::{
-    BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
-    UserRecord, read,
-};
 
 /// A user whose home this domain was.
 struct FormerUser {

@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::RpcMethod;
+use bailiwick_node_users::read::{EventReader, RowReader};
+use bailiwick_node_users::{
+    CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::HistoryPage;
 use bailiwick_proto::store::EventRow;
@@ -15,10 +20,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
 use super::{UserMove, unfinished_move, unreadable_answer};
-use crate::blobs::sha256_of;
 use crate::service::user::access::LocalUser;
-use crate::users::read::{EventReader, RowReader};
-use crate::users::{CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord};
 
 const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";

@@ -8,6 +8,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
+use bailiwick_node_users::read::read_last_erasure;
+use bailiwick_node_users::{CommandTime, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
 use bailiwick_proto::store::MergedRow;
@@ -20,8 +22,6 @@ use super::{UserMove, mark_half_done};
 use crate::service::UserService;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
-use crate::users::read::read_last_erasure;
-use crate::users::{CommandTime, StoredRequestFacts, UserClaim};
 
 const KEPT: &str = "the law or a choice of one of the two keeps the history out; it stays with the guest, until both allow it and are merged again";
 const DROPPED: &str =

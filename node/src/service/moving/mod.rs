@@ -12,9 +12,13 @@ mod merge;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
 use bailiwick_net::RpcMethod;
+use bailiwick_node_users::{
+    ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Handover, HandoverRequest, Instruction, SliceErasureRequest};
 use bailiwick_proto::store::{ConsentRow, MergedRow};
@@ -27,8 +31,6 @@ use super::caller::VerifiedCaller;
 use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::{RemoteDomainClient, UserService};
-use crate::blobs::sha256_of;
-use crate::users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read};
 
 /// A former home may have to read a million events for one answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);

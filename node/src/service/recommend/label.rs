@@ -6,12 +6,12 @@ use bailiwick_core::policy::{
 use bailiwick_core::report::BUCKETS;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::crypto::UserKey;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::validate::RecommendQuery;
 
 use super::RecommendService;
-use crate::crypto::UserKey;
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::context::UserContext;
 

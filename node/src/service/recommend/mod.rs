@@ -16,6 +16,9 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::{
+    UserRecord, append_rough_items, release_popular_items, release_shared_counts,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ExploredItem, ListLabel};
 use bailiwick_proto::v1;
@@ -39,7 +42,6 @@ use crate::recommend::{
     check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
     recommend_items, unmet_constraints_to_proto,
 };
-use crate::users::{UserRecord, append_rough_items, release_popular_items, release_shared_counts};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;

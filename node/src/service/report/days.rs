@@ -7,6 +7,7 @@ use bailiwick_core::report::{
     CensusPeriod, FlooredCell as _, NamedCells, OTHER, RevenueTally, Tally, add_arms, day_to_month,
     fold_small_cells,
 };
+use bailiwick_node_users::StoredTally;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 
@@ -14,7 +15,6 @@ use super::revenue::{
     CurrencyAmounts, ShownRevenue, StoredRevenue, amounts_to_proto, release_cells,
 };
 use super::{ReportTerms, format_day, tally_to_line};
-use crate::users::StoredTally;
 
 /// The purpose, the row, the variant and the place.
 type CellNames = [String; 4];

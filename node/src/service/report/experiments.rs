@@ -7,13 +7,13 @@ use bailiwick_core::report::{
     LiftInterval, OTHER, RevenueCells, Tally, TallyKind, add_arms, estimate_lift,
     estimate_revenue_lift, fold_small_cells,
 };
+use bailiwick_node_users::StoredTally;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::RowKind;
 
 use super::revenue::{StoredRevenue, release_cells};
 use super::{ReportTerms, format_day, tally_to_line};
-use crate::users::StoredTally;
 
 /// The kinds of the main and the control arm, by the row's name and the experiment's id.
 pub(super) type RunningExperiments = BTreeMap<(String, u32), [RowKind; 2]>;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bailiwick_core::policy::{AgeBand, AlgorithmVariant, ClosedEnum as _, ListPurpose};
 use bailiwick_core::report::{BUCKETS, RevenueTally, Tally, TallyKind};
 use bailiwick_core::rng::{CounterRng, SplitMix64};
+use bailiwick_node_users::{StoredTally, label_to_cells, label_to_revenue_cells};
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::RowKind;
@@ -13,7 +14,6 @@ use prost::Message as _;
 use super::ReportTerms;
 use super::days::DaySums;
 use super::experiments::report_experiments;
-use crate::users::{StoredTally, label_to_cells, label_to_revenue_cells};
 
 const DAYS: u32 = 30;
 const SHOPPERS: u64 = 20_000;

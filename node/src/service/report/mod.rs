@@ -8,6 +8,8 @@ mod revenue;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::{Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_users::StoredTally;
+use bailiwick_node_users::read::{read_revenue, read_tallies};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::ListLabel;
@@ -20,8 +22,6 @@ use self::experiments::report_experiments;
 use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;
 use super::{EventService, UserShard};
-use crate::users::StoredTally;
-use crate::users::read::{read_revenue, read_tallies};
 
 const DAYS_DEFAULT: u32 = 30;
 

@@ -8,6 +8,12 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, Subject};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
+use bailiwick_node_users as users;
+use bailiwick_node_users::consent_receipt::ReceiptSigner;
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::{
+    BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::AccessRule;
 use bailiwick_proto::store::users_command::Change;
@@ -16,27 +22,12 @@ use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 
 use crate::cluster::{CommittedCommand, GroupError};
-use crate::consent_receipt::ReceiptSigner;
-use crate::crypto::UserKey;
 use crate::service::audit::UnsentCensus;
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
-use crate::users::{self, BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser};
 
 /// A command is built again at most this often. Each time, the user was erased while it was built.
 pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
-
-impl From<CommandBuildError> for Failure {
-    fn from(error: CommandBuildError) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
-}
-
-impl From<users::CommandRefusal> for Failure {
-    fn from(refused: users::CommandRefusal) -> Self {
-        Self::new(refused.kind(), refused.reason)
-    }
-}
 
 /// A user of this domain, with the rows that one request has of them.
 #[derive(Clone)]

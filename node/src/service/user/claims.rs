@@ -3,6 +3,9 @@
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl};
+use bailiwick_node_users::{
+    CommandTime, CountingPolicy, KnownUser, StoredRequestFacts, UserClaim, read,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::timeout;
@@ -10,7 +13,6 @@ use tokio::time::timeout;
 use super::access::LocalUser;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::users::{CommandTime, CountingPolicy, KnownUser, StoredRequestFacts, UserClaim, read};
 
 impl UserAccess {
     /// Returns what this replica knows about a user.

@@ -10,16 +10,16 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
     PersonalizationToggle, ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
 };
+use bailiwick_node_users::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
+use bailiwick_node_users::{EventKind, KnownUser, ProfileEntry, UserRecord, is_younger};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::validate::normalize_text;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::access::LocalUser;
-use crate::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
 use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::users::{EventKind, KnownUser, ProfileEntry, UserRecord, is_younger};
 
 /// Tells whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -256,7 +256,7 @@ impl UserAccess {
         let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
         let bundle = self.trust.current();
         let keys = bundle.domains.iter().map(|(domain, trust)| (domain.clone(), trust.receipt_key));
-        let read = crate::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
+        let read = bailiwick_node_users::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
             text,
             &holder,
             self.context.now(),

@@ -6,6 +6,9 @@
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, decide_with};
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::read::{MergedUsers, RowReader, read_merged_users};
+use bailiwick_node_users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserReadError};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_raft::types::LogVersion;
@@ -13,10 +16,7 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 
 use super::access::LocalUser;
-use crate::crypto::UserKey;
 use crate::service::UserAccess;
-use crate::users::read::{MergedUsers, RowReader, read_merged_users};
-use crate::users::{ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserReadError};
 
 /// The guests whose commands are under way at once.
 pub(in crate::service) const CONCURRENT_GUESTS: usize = 64;

@@ -17,12 +17,12 @@ use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig};
-use bailiwick_node::crypto::{EntropySource, SealError, SecretKey, keys};
 use bailiwick_node::environment::{Clock, Environment, system_clock};
 use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
 use bailiwick_node::start::{
     AdvertisedAddresses, NodeComponents, NodeCore, NodeParts, NodeServices,
 };
+use bailiwick_node_users::crypto::{EntropySource, SealError, SecretKey, keys};
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::items_server::Items as _;

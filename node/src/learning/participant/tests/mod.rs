@@ -1,4 +1,3 @@
 //! Tests of the participants of a training run.
 
 mod contributor;
-mod users;

@@ -1,0 +1,268 @@
+//! Events without a link to their user. They leave counters of items and pairs, and marks that lose their meaning
+//! with the day's salt.
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::limits::{ORDER_LINES_MAX, RIGHT_CLOCK_SKEW_MS_MAX};
+use bailiwick_proto::store::{
+    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, RevenueChange, SaltRow,
+    TallyChange, UsersRefusal,
+};
+use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+
+use super::tallies::{add_revenue, add_tally};
+use crate::crypto::{DataKey, UserKey};
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::counters::{CountedUser, CountingPolicy, count_user, counter_key, day_of};
+use crate::rows::event::{EventKind, UserEvent, check_event_count};
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::schema::{FORMAT, UsersRowKind, kind_key, mark_key, pair_key};
+
+/// The number of bytes of a mark.
+const MARK_BYTES: usize = 16;
+/// The most expired marks that one command deletes. Their salt is deleted at once, so the marks mean nothing
+/// any more.
+const EXPIRED_MARKS_MAX: usize = 4096;
+
+/// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
+pub(crate) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let day = change.day;
+    if day_of(now) != Some(day) {
+        return Err(
+            CommandRefusal::malformed(format!("day {day} is not the day of the command")).into()
+        );
+    }
+    let salt = salt_for_day(batch, change)?;
+    let OpenBody { events, tallies, revenue } = open_body(batch, change, &salt)?;
+    delete_expired_marks(batch, day);
+    let mut outcome = CommandOutcome::default();
+    for (event, item) in &events {
+        if !insert_mark(batch, day, &event.event_mark)? {
+            outcome.duplicates += 1;
+            continue;
+        }
+        outcome.accepted += 1;
+        let has_orders = batch.log_version() >= LogVersion::SEVENTH;
+        if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
+            let counted =
+                CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
+            count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
+        }
+        if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
+            count_pairs(batch, (day, now), &salt, event)?;
+        }
+    }
+    for tally in &tallies {
+        if tally.mark.is_empty() || admit_reaction(batch, day, tally)? {
+            outcome.accepted += 1;
+            add_tally(batch, &salt, tally)?;
+        } else {
+            outcome.duplicates += 1;
+        }
+    }
+    for change in &revenue {
+        if insert_mark(batch, day, &change.mark)? {
+            add_revenue(batch, change)?;
+        }
+    }
+    Ok(outcome)
+}
+
+/// Marks a reaction. Returns false for a repeated one, and once the list has as many of its kind as it had items.
+fn admit_reaction(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    tally: &TallyChange,
+) -> Result<bool, ApplyError> {
+    let is_bounded = batch.log_version() >= LogVersion::THIRTEENTH && !tally.list_mark.is_empty();
+    let items = tally.label.as_ref().and_then(|label| label.items).filter(|_| is_bounded);
+    let Some(items) = items else { return insert_mark(batch, day, &tally.mark) };
+    let key = mark_key(day, &tally.list_mark);
+    let taken =
+        batch.get(&key).and_then(|row| row.first_chunk().copied()).map_or(0, u32::from_le_bytes);
+    if taken >= items || !insert_mark(batch, day, &tally.mark)? {
+        return Ok(false);
+    }
+    batch.put(key, (taken + 1).to_le_bytes().into()).map(|()| true)
+}
+
+/// Adds a purchase to its order, and counts its kind, and its pairs with each earlier line. The order is kept for the
+/// day, so its lines may come in several requests. A user counts once a day for each.
+fn count_pairs(
+    batch: &mut CommandBatch<'_, '_>,
+    (day, now): (u32, UnixMillis),
+    salt: &DataKey,
+    event: &AggregateEvent,
+) -> Result<(), ApplyError> {
+    let key = mark_key(day, &event.order_mark);
+    let mut lines = batch.get_sealed::<OrderRow>(salt, &key)?.unwrap_or_default().lines;
+    if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
+        return Ok(());
+    }
+    let kind = event.kind.filter(|_| batch.log_version() >= LogVersion::THIRTEENTH);
+    let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
+    let mut count_once = |mark: &[u8], key| {
+        if insert_mark(batch, day, mark)? {
+            count_user(batch, key, &CountedUser::Anonymous { day, event_day: None }, 1.0, now)?;
+        }
+        Ok::<_, ApplyError>(())
+    };
+    let join_marks =
+        |one: &[u8], other: &[u8]| salt.keyed_hash("pair", &[one.min(other), one.max(other)]);
+    if let Some(kind) = kind {
+        count_once(&kind_mark, kind_key(&[kind]))?;
+    }
+    for line in &lines {
+        let mark = join_marks(&line.person_mark, &event.person_mark);
+        count_once(&mark, pair_key(&line.item, &event.item))?;
+        if let Some((one, other)) = line.kind.zip(kind) {
+            count_once(&join_marks(&line.kind_mark, &kind_mark), kind_key(&[one, other]))?;
+        }
+    }
+    let (item, person_mark) = (event.item.clone(), event.person_mark.clone());
+    lines.push(OrderLine { item, person_mark, kind, kind_mark });
+    batch.put_sealed(salt, key, &OrderRow { format: FORMAT, lines })
+}
+
+/// Decodes the outcome of a command that [`crate::CommandBuilder::record_anonymous_events`] built. The builder
+/// has checked the events. So if a group calls the command malformed, only its day is wrong: midnight has passed. The
+/// command must then be built again.
+///
+/// # Errors
+/// [`CommandRefusal`] if the command changed nothing.
+pub fn decode_anonymous_outcome(outcome: &[u8]) -> Result<CommandOutcome, CommandRefusal> {
+    CommandOutcome::decode(outcome).map_err(|refusal| match refusal.code {
+        UsersRefusal::Malformed => CommandRefusal::wrong_salt(refusal.reason),
+        _ => refusal,
+    })
+}
+
+/// Returns the time for which to build a command on its `attempt`th try, from 0. Around midnight, the leader's clock
+/// may be on another day than this node's. The second and the third try cover both neighboring days.
+#[must_use]
+pub fn retry_time(now: UnixMillis, attempt: usize) -> UnixMillis {
+    match attempt % 3 {
+        0 => now,
+        1 => now.plus_ms(RIGHT_CLOCK_SKEW_MS_MAX),
+        _ => now.plus_ms(-RIGHT_CLOCK_SKEW_MS_MAX),
+    }
+}
+
+/// Returns the day's salt. On a new day, the command's salt becomes the day's salt. Later commands must bring
+/// that one.
+fn salt_for_day(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+) -> Result<DataKey, ApplyError> {
+    let wrapped =
+        change.salt.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
+    let key = UsersRowKind::Salt.prefix();
+    let stored: Option<SaltRow> = batch.get_plain(&key)?;
+    match &stored {
+        Some(row) if row.day > change.day => {
+            return Err(CommandRefusal::wrong_salt(format!("day {} is over", change.day)).into());
+        }
+        Some(row) if row.day == change.day && row.salt.as_ref() != Some(wrapped) => {
+            return Err(
+                CommandRefusal::wrong_salt(format!("day {} has another salt", change.day)).into()
+            );
+        }
+        _ => (),
+    }
+    let salt = batch.cipher.unwrap_salt(change.day, wrapped)?;
+    if stored.is_none_or(|row| row.day < change.day) {
+        let row = SaltRow { format: FORMAT, day: change.day, salt: Some(wrapped.clone()) };
+        batch.put_plain(key, &row)?;
+    }
+    Ok(salt)
+}
+
+/// The content of a command.
+struct OpenBody {
+    events: Vec<(AggregateEvent, ItemId)>,
+    tallies: Vec<TallyChange>,
+    revenue: Vec<RevenueChange>,
+}
+
+fn open_body(
+    batch: &CommandBatch<'_, '_>,
+    change: &AggregateEvents,
+    salt: &DataKey,
+) -> Result<OpenBody, ApplyError> {
+    let sealed =
+        change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
+    let plain = salt.open_body(&batch.cipher.day_context(change.day), sealed)?;
+    let body = AggregateBody::decode(plain.as_slice())
+        .map_err(|_| CommandRefusal::malformed("the events could not be read"))?;
+    check_event_count(body.events.len())?;
+    // A replica of an earlier release would skip the field.
+    let tallies =
+        if batch.log_version() >= LogVersion::ELEVENTH { body.tallies } else { Vec::new() };
+    let revenue =
+        if batch.log_version() >= LogVersion::THIRTEENTH { body.revenue } else { Vec::new() };
+    check_event_count(tallies.len().max(revenue.len()))?;
+    let checked =
+        body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
+    Ok(OpenBody { events: checked.collect::<Result<_, CommandRefusal>>()?, tallies, revenue })
+}
+
+fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
+    if event.person_mark.len() != MARK_BYTES || event.event_mark.len() != MARK_BYTES {
+        return Err(CommandRefusal::malformed(format!("a mark has {MARK_BYTES} bytes")));
+    }
+    if !(0.0..=1.0).contains(&event.weight) {
+        return Err(CommandRefusal::malformed("a weight is not within 0 and 1"));
+    }
+    ItemId::new(event.item.as_str()).map_err(|error| CommandRefusal::malformed(error.to_string()))
+}
+
+/// Sets a mark. Returns whether it is new.
+fn insert_mark(
+    batch: &mut CommandBatch<'_, '_>,
+    day: u32,
+    mark: &[u8],
+) -> Result<bool, ApplyError> {
+    let key = mark_key(day, mark);
+    if batch.contains_key(&key) {
+        return Ok(false);
+    }
+    batch.put(key, Vec::new()).map(|()| true)
+}
+
+/// Deletes some marks of the days before `day`. Returns whether more may be left.
+pub(super) fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
+    let old = batch.stored_keys(&mark_key(0, &[]), &mark_key(day, &[]), EXPIRED_MARKS_MAX);
+    old.iter().for_each(|key| batch.delete(key.to_vec()));
+    old.len() == EXPIRED_MARKS_MAX
+}
+
+/// Replaces an event's user by marks under a day's salt. Without the order's id, the time stands for it.
+pub(super) fn anonymize_event(
+    salt: &DataKey,
+    user: &UserKey,
+    event: &UserEvent,
+    counting: CountingPolicy,
+) -> AggregateEvent {
+    let mark = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
+    AggregateEvent {
+        item: event.item.to_string(),
+        weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
+        person_mark: mark("person", event.item.as_str().as_bytes()),
+        event_mark: mark("event", event.id.as_str().as_bytes()),
+        day: day_of(event.at).unwrap_or_default(),
+        order_mark: match (event.kind, &event.order) {
+            (EventKind::Purchase, Some(order)) => mark("order", order.as_str().as_bytes()),
+            (EventKind::Purchase, None) => mark("moment", &event.at.0.to_be_bytes()),
+            _ => Vec::new(),
+        },
+        kind: event.item_kind,
+        kind_mark: event
+            .item_kind
+            .map(|kind| mark("kind", &kind.to_be_bytes()))
+            .unwrap_or_default(),
+    }
+}

@@ -1,0 +1,281 @@
+//! Applies one command of a users group: from its bytes to the rows it writes.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::person_body::Change as Body;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{
+    ChangeOrigin, ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange,
+    TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
+};
+use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
+use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+
+use super::restored_part::{AppliedPart, keep_wishes};
+use super::user_writer::UserWriter;
+use super::{
+    anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, orders,
+    tallies, user_events,
+};
+use crate::crypto::{DEFAULT_TENANT, DataKey, UserKey};
+use crate::rows::command_batch::{CommandBatch, CommandWrites};
+use crate::rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::row_cipher::RowCipher;
+use crate::rows::schema::{FORMAT, UsersRowKind};
+use crate::rows::tombstone::{ErasureRecord, tombstone_key};
+
+/// Decodes a command, and checks that this version knows its format and tenant.
+pub(crate) fn decode_command(command: &[u8]) -> Result<UsersCommand, CommandRefusal> {
+    let command = UsersCommand::decode(command)
+        .map_err(|_| CommandRefusal::malformed("the command could not be read"))?;
+    match command.format {
+        0 => Err(CommandRefusal::malformed("the command has no format")),
+        found if found > FORMAT => Err(CommandRefusal::newer_format(found, FORMAT)),
+        _ if command.tenant != DEFAULT_TENANT => {
+            Err(CommandRefusal::malformed(format!("tenant {} is not known", command.tenant)))
+        }
+        _ if command.change.is_none() => Err(CommandRefusal::unknown_change()),
+        _ if command.at_ms < 0 => {
+            Err(CommandRefusal::malformed("the command's time is before 1970"))
+        }
+        _ => Ok(command),
+    }
+}
+
+/// Computes the writes and the outcome of a command. It reads rows and changes none.
+pub(crate) fn apply_command(
+    cipher: &RowCipher,
+    at: CommandPosition,
+    command: &[u8],
+    view: &StateView<'_>,
+    part: AppliedPart,
+) -> Result<(CommandWrites, Result<CommandOutcome, CommandRefusal>), ApplyError> {
+    let command = decode_command(command).inspect_err(|refusal| {
+        if refusal.code == UsersRefusal::Newer {
+            CommandDecodeError::Newer.halt_if_newer(at, view);
+        }
+    })?;
+    let now = UnixMillis(command.at_ms);
+    let mut batch = CommandBatch::new(cipher, view, at);
+    let restored_until = match part {
+        AppliedPart::WishesAfter(time) if now > time => Some(time),
+        _ => None,
+    };
+    let only_wishes = restored_until.is_some();
+    let has_heads = at.log_version >= LogVersion::TENTH;
+    let has_audits = at.log_version >= LogVersion::TWELFTH;
+    let has_order = at.log_version >= LogVersion::TWELFTH;
+    let outcome = match &command.change {
+        Some(Change::Aggregate(_) | Change::Census(_) | Change::Orders(_)) if only_wishes => {
+            Ok(CommandOutcome::default())
+        }
+        Some(Change::Expire(change)) if only_wishes && !change.is_reset => {
+            Ok(CommandOutcome::default())
+        }
+        Some(Change::Person(change)) => change_user(&mut batch, change, now, restored_until),
+        Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
+        Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
+        Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
+        Some(Change::Expire(change)) if has_heads => expire::apply(&mut batch, change, now),
+        Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
+        Some(Change::LogHead(head)) if has_audits => log_heads::extend_head(&mut batch, head),
+        Some(Change::Census(change)) if has_audits => tallies::add_to_census(&mut batch, change),
+        Some(Change::Statement(row)) if has_order => {
+            domain_order::append_statement(&mut batch, row)
+        }
+        Some(Change::HomeLearning(row)) if has_order => {
+            domain_order::replace_learning(&mut batch, row)
+        }
+        Some(Change::Orders(change)) if at.log_version >= LogVersion::THIRTEENTH => {
+            orders::apply(&mut batch, change, now)
+        }
+        Some(
+            Change::Expire(_)
+            | Change::Orders(_)
+            | Change::DeskCase(_)
+            | Change::LogHead(_)
+            | Change::Census(_)
+            | Change::Statement(_)
+            | Change::HomeLearning(_),
+        )
+        | None => Err(CommandRefusal::unknown_change().into()),
+    };
+    let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
+    if is_newer && at.log_version >= LogVersion::THIRD {
+        CommandDecodeError::Newer.halt_if_newer(at, view);
+    }
+    match (outcome, &command.change) {
+        (Err(ApplyError::Refused(refusal)), Some(Change::Person(change)))
+            if has_heads && refusal.code == UsersRefusal::Erased =>
+        {
+            note_refused_key(&mut batch, change)?;
+            Ok((batch.into_writes(), Err(refusal)))
+        }
+        (outcome, _) => Ok((batch.into_writes(), Ok(outcome?))),
+    }
+}
+
+/// A command from before an erasure brings the erased key into the log again. The erasure must outlast that entry too.
+fn note_refused_key(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &PersonChange,
+) -> Result<(), ApplyError> {
+    let at = tombstone_key(&parse_user_key(&change.row_key)?);
+    let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
+    batch.put_plain(at, &TombstoneRow { refused_index: batch.log_index(), ..row })
+}
+
+fn change_user(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &PersonChange,
+    now: UnixMillis,
+    restored_until: Option<UnixMillis>,
+) -> Result<CommandOutcome, ApplyError> {
+    let user = parse_user_key(&change.row_key)?;
+    let erasure =
+        ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
+    erasure.check_epoch(change)?;
+    let (proposed_key, body) = unseal_change(batch.cipher, &user, change)?;
+    let asked_at = UnixMillis(change.asked_ms);
+    let missing = || ApplyError::from(CommandRefusal::unknown_change());
+    let mut body = body.change.ok_or_else(missing)?;
+    let has_origins = batch.log_version() >= LogVersion::THIRTEENTH;
+    let origin = if has_origins { change.origin() } else { ChangeOrigin::Request };
+    let is_undone = restored_until.is_some_and(|at| !keep_wishes(&mut body, change.origin(), at));
+    let is_stored = || batch.contains_key(&UsersRowKind::Key.user_row_key(&user));
+    if is_undone || origin == ChangeOrigin::Link && !is_stored() {
+        return Ok(CommandOutcome::default());
+    }
+    if let Body::Events(linked) = &body {
+        let proposal = (proposed_key, origin);
+        return record_events(batch, &user, proposal, linked, (&erasure, asked_at, now));
+    }
+    erasure.check_not_erased_since(asked_at)?;
+    let mut writer = UserWriter::open_or_create(batch, &user, (proposed_key, origin), now)?;
+    // An answer of staff is no use by the user.
+    if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
+        writer.note_use(now);
+    }
+    let outcome = match body {
+        Body::Consent(change) => put_consent(batch, &mut writer, &change, now),
+        Body::Interests(row) => put_interests(batch, &user, &writer.key, row),
+        Body::Slice(note) => {
+            links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
+        }
+        Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
+            links::record_merge(batch, &mut writer, others).map(|()| CommandOutcome::default())
+        }
+        Body::Complaint(row) if batch.log_version() >= LogVersion::TWELFTH => {
+            cases::record_complaint(batch, &writer, row)
+        }
+        Body::Merged(_) | Body::Complaint(_) => Err(missing()),
+        Body::Events(_) => Ok(CommandOutcome::default()),
+    }?;
+    writer.finish(batch).map(|()| outcome)
+}
+
+pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
+    let bytes: Result<[u8; 32], _> = bytes.try_into();
+    bytes.map(UserKey::from_bytes).map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
+}
+
+/// The data key that a command brings, wrapped and open.
+type ProposedKey = (WrappedKey, DataKey);
+
+/// Unwraps the command's data key, and opens the body with it.
+fn unseal_change(
+    cipher: &RowCipher,
+    user: &UserKey,
+    change: &PersonChange,
+) -> Result<(ProposedKey, PersonBody), ApplyError> {
+    let wrapped = change.key.clone().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+    let sealed =
+        change.body.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no body"))?;
+    let key = cipher.unwrap_data_key(user, &wrapped)?;
+    let plain = key.open_body(&cipher.body_context(user), sealed)?;
+    let body = PersonBody::decode(plain.as_slice())
+        .map_err(|_| CommandRefusal::malformed("the body could not be read"))?;
+    Ok(((wrapped, key), body))
+}
+
+/// Records the events, except those from before an erasure.
+fn record_events(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    proposal: (ProposedKey, ChangeOrigin),
+    events: &LinkedEvents,
+    (erasure, asked_at, now): (&ErasureRecord, UnixMillis, UnixMillis),
+) -> Result<CommandOutcome, ApplyError> {
+    let events_sent = user_events::parse_events(events, batch.log_version(), now)?;
+    let sent = events_sent.len();
+    let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
+    let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
+    // Events or facts from before the erasure must not create the user again.
+    let is_late = batch.log_version() >= LogVersion::NINTH && erasure.is_erased_after(asked_at);
+    if remaining.is_empty() && (erased > 0 || is_late) {
+        return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
+    }
+    // Nor must an undo create a user of whom nothing is stored.
+    let is_stored = batch.contains_key(&UsersRowKind::Key.user_row_key(user));
+    if !is_stored && !remaining.is_empty() && remaining.iter().all(|event| event.undo.is_some()) {
+        let undos = u32::try_from(remaining.len()).unwrap_or(u32::MAX);
+        return Ok(CommandOutcome {
+            accepted: undos,
+            unmatched: undos,
+            erased,
+            ..CommandOutcome::default()
+        });
+    }
+    let mut writer = UserWriter::open_or_create(batch, user, proposal, now)?;
+    // Facts alone are a use too, or nothing would ever end them.
+    if remaining.is_empty() {
+        writer.note_use(now);
+    }
+    let outcome = user_events::apply(batch, &mut writer, &remaining, events, now)?;
+    writer.finish(batch)?;
+    Ok(CommandOutcome { erased, ..outcome })
+}
+
+fn put_consent(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+    change: &ConsentChange,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let has_times = batch.log_version() >= LogVersion::NINTH;
+    let mut patch = ConsentPatch::from_change(change)?;
+    patch.merged = patch.merged.filter(|_| has_times);
+    let row = writer.read_consent(batch)?;
+    let before = row.as_ref().map(ConsentState::from_row).transpose();
+    let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
+    let before = before.unwrap_or_default();
+    let after = before.apply_patch(&patch, (batch.log_index(), batch.log_version()), now)?;
+    let to_row = |state: &ConsentState| match has_times {
+        true => state.to_row(),
+        false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },
+    };
+    if to_row(&after) != to_row(&before) {
+        writer.put_consent(batch, to_row(&after))?;
+    }
+    if after.left_at.is_some() && before.left_at.is_none() {
+        event_rows::uncount_events(batch, writer, usize::MAX)?;
+        writer.head.iter_mut().for_each(|head| head.counted_days.clear());
+    }
+    let is_back = before.left_at.is_some() && after.left_at.is_none();
+    if is_back && batch.log_version() >= LogVersion::THIRTEENTH {
+        links::record_return(batch, writer)?;
+    }
+    Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })
+}
+
+fn put_interests(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    key: &DataKey,
+    row: InterestsRow,
+) -> Result<CommandOutcome, ApplyError> {
+    let row = DeclaredInterests::from(row).to_row()?;
+    batch.put_sealed(key, UsersRowKind::Interests.user_row_key(user), &row)?;
+    Ok(CommandOutcome::default())
+}

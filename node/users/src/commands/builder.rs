@@ -1,0 +1,481 @@
+//! Builds the commands of a users group. Personal data is sealed before it reaches the log.
+//!
+//! Every command carries the wrapped data key that it is sealed with. Two nodes may meet a new user at the same
+//! moment. The first key applied becomes the user's key, and the group seals later bodies again with it. The
+//! nonces come from the log index, so replicas stay byte-equal.
+
+use std::fmt;
+use std::sync::Arc;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::pinned::Pinned;
+use bailiwick_proto::store::person_body::Change as Body;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{
+    AggregateBody, AggregateEvents, ChangeOrigin, ComplaintRow, ErasePerson, Expire, LinkedErasure,
+    LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, RevenueChange, SliceNote,
+    TallyChange, UsersCommand, WrappedKey,
+};
+use bailiwick_raft::types::LogVersion;
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::anonymous_events::anonymize_event;
+use super::checks::check_room_for_events;
+use crate::crypto::{DEFAULT_TENANT, DataKey, EntropySource, SealError, UserKey};
+use crate::read::{RowReader, UserReadError, read_erasure_record, read_salt, read_wrapped_key};
+use crate::rows::consent::{ConsentPatch, DeclaredInterests};
+use crate::rows::counters::{CountingPolicy, day_of};
+use crate::rows::event::{UserEvent, check_events};
+use crate::rows::facts::StoredRequestFacts;
+use crate::rows::outcome::CommandRefusal;
+use crate::rows::row_cipher::RowCipher;
+use crate::rows::schema::FORMAT;
+
+/// The error for a command that could not be built. Nothing was proposed.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandBuildError {
+    /// The content of the command is not valid.
+    #[error(transparent)]
+    Refused(#[from] CommandRefusal),
+    /// The user's key could not be read.
+    #[error(transparent)]
+    Read(#[from] UserReadError),
+    /// A key is missing, or sealing failed.
+    #[error(transparent)]
+    Seal(#[from] SealError),
+}
+
+impl CommandBuildError {
+    /// Returns the error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Refused(error) => error.kind(),
+            Self::Read(error) => error.kind(),
+            Self::Seal(error) => error.kind(),
+        }
+    }
+}
+
+/// The time of the user's request, and the time of the proposal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommandTime {
+    /// The request time, by the clock of the edge that received the request; 0 if unknown.
+    pub asked_at: UnixMillis,
+    /// The proposal time, by the clock of the proposing node.
+    pub proposed_at: UnixMillis,
+}
+
+impl From<UnixMillis> for CommandTime {
+    fn from(now: UnixMillis) -> Self {
+        Self { asked_at: UnixMillis(0), proposed_at: now }
+    }
+}
+
+/// A user's request to be erased.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct UserErasure {
+    /// The hash of the receipt's id.
+    pub receipt_hash: [u8; 32],
+    /// The hash of the receipt's id and the user's key together.
+    pub holder_hash: [u8; 32],
+    /// Whether training could use the user's data until now.
+    pub is_trainable: bool,
+    /// Whether the user has only moved away.
+    pub is_move: bool,
+    /// The `receipt_hash` of the user's last erasure.
+    pub earlier_receipt: Option<[u8; 32]>,
+    /// The days that the user's pack gives for an erasure.
+    pub deadline_days: u32,
+    /// Whether a search has found neither rows nor decisions of the user.
+    pub is_unknown: bool,
+    /// The account that has taken the user's history.
+    pub merged_into: Option<UserKey>,
+    /// The erasures of the person's other ids.
+    pub linked: Vec<LinkedErasure>,
+}
+
+/// Builds the commands of one group. It reads keys and salts from the group's rows.
+///
+/// `now` comes from the clock of the leader or the proposer. No code that applies a command reads a clock.
+#[derive(Clone)]
+pub struct CommandBuilder {
+    cipher: Arc<RowCipher>,
+    entropy: Arc<dyn EntropySource>,
+    origin: ChangeOrigin,
+}
+
+impl fmt::Debug for CommandBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "CommandBuilder({})", self.cipher.group())
+    }
+}
+
+impl CommandBuilder {
+    /// Creates a builder that takes its randomness from `entropy`.
+    #[must_use]
+    pub fn with_entropy(cipher: Arc<RowCipher>, entropy: Box<dyn EntropySource>) -> Self {
+        Self { cipher, entropy: entropy.into(), origin: ChangeOrigin::Request }
+    }
+
+    /// Returns a builder whose changes of users have come by this way.
+    #[must_use]
+    pub fn with_origin(&self, origin: ChangeOrigin) -> Self {
+        Self { origin, ..self.clone() }
+    }
+
+    /// Changes consent and switches. Absent fields stay as they are.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`], here and in the methods below.
+    pub fn put_consent(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        patch: ConsentPatch,
+        when: impl Into<CommandTime>,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let (change, mut when) = (Body::Consent(patch.validate()?.to_change()), when.into());
+        // A move brings choices that are older than its request.
+        when.asked_at = when.asked_at.max(patch.asked_at);
+        self.build_user_change(reader, user, change, when)
+    }
+
+    /// Replaces the declared interests.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn put_interests(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        interests: &DeclaredInterests,
+        when: impl Into<CommandTime>,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Interests(interests.to_row()?), when.into())
+    }
+
+    /// Records events that are linked to their user, with the facts that the decision to store them was based
+    /// on.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_linked_events(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        events: &[UserEvent],
+        facts: Option<&StoredRequestFacts>,
+        counting: CountingPolicy,
+        when: impl Into<CommandTime>,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        check_events(events)?;
+        check_room_for_events(reader, user)?;
+        let events = events.iter().map(UserEvent::to_row).collect();
+        let facts = facts.map(StoredRequestFacts::to_proto);
+        let uncounted = counting == CountingPolicy::Uncounted;
+        let change =
+            Body::Events(LinkedEvents { events, facts, uncounted, instructions_only: false });
+        self.build_user_change(reader, user, change, when.into())
+    }
+
+    /// Records the instructions of a user who has no profile. They feed no profile, no count and no model.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_instructions(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        events: &[UserEvent],
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        check_events(events)?;
+        check_room_for_events(reader, user)?;
+        let events = events.iter().map(UserEvent::to_row).collect();
+        let change = LinkedEvents { events, facts: None, uncounted: true, instructions_only: true };
+        self.build_user_change(reader, user, Body::Events(change), when)
+    }
+
+    /// Records that `domain` holds a visitor's slice of the user.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_slice(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let note = SliceNote { domain: domain.to_string(), is_new_home: false };
+        self.build_user_change(reader, user, Body::Slice(note), now.into())
+    }
+
+    /// Records that the user moves to `domain`. It needs log version 13.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_new_home(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let note = SliceNote { domain: domain.to_string(), is_new_home: true };
+        self.build_user_change(reader, user, Body::Slice(note), now.into())
+    }
+
+    /// Records that the user was merged with others.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_merge(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        others: MergedRow,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Merged(others), when)
+    }
+
+    /// Stores a complaint, or its answer.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_complaint(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        row: ComplaintRow,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_user_change(reader, user, Body::Complaint(row), when)
+    }
+
+    /// Erases all data of the user. The builder reads nothing: the erasure covers all rows that exist when it
+    /// is applied.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn erase_user(
+        &self,
+        user: &UserKey,
+        erase: &UserErasure,
+        when: impl Into<CommandTime>,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let CommandTime { asked_at, proposed_at: now } = when.into();
+        let marks = DataKey::generate(self.entropy.as_ref())?;
+        let change = ErasePerson {
+            row_key: user.as_bytes().to_vec(),
+            receipt: erase.receipt_hash.to_vec(),
+            holder: erase.holder_hash.to_vec(),
+            asked_ms: asked_at.0,
+            marks: Some(self.cipher.wrap_marks_key(user, &marks)?),
+            learnable: erase.is_trainable,
+            is_move: erase.is_move,
+            deadline_days: erase.deadline_days,
+            is_unknown: erase.is_unknown,
+            earlier_receipt: erase.earlier_receipt.map(Vec::from),
+            merged_into: erase.merged_into.map(|account| account.as_bytes().to_vec()),
+            linked: erase.linked.clone(),
+        };
+        Ok(self.encode_command(Change::Erase(change), now))
+    }
+
+    /// Deletes what is past its time. It needs log version 10.
+    #[must_use]
+    pub fn expire(&self, change: Expire, now: UnixMillis) -> Pinned<Bytes> {
+        self.encode_command(Change::Expire(change), now)
+    }
+
+    /// Records that `domain` has erased its slice. `receipt` is the hash of the erasure receipt's id.
+    #[must_use]
+    pub fn record_slice_erasure(
+        &self,
+        receipt: &[u8; 32],
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Pinned<Bytes> {
+        let change = NoteErased {
+            receipt: receipt.to_vec(),
+            domain: domain.to_string(),
+            awaits_former_home: false,
+        };
+        self.encode_command(Change::Erased(change), now)
+    }
+
+    /// Records that an erasure waits for `domain`, which may be a former home. It needs log version 4.
+    #[must_use]
+    pub fn await_former_home(
+        &self,
+        receipt: &[u8; 32],
+        domain: &DomainId,
+        now: UnixMillis,
+    ) -> Pinned<Bytes> {
+        let change = NoteErased {
+            receipt: receipt.to_vec(),
+            domain: domain.to_string(),
+            awaits_former_home: true,
+        };
+        self.encode_command(Change::Erased(change), now)
+    }
+
+    /// Counts events without a link to their user. Events from before an erasure are left out. A command
+    /// without events only starts the day of `now`, which destroys the salt of the day before.
+    ///
+    /// The outcome may be a refusal with code `Salt`. Then another command started the day first, or the local
+    /// replica was behind. Build the command again once the replica has caught up.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_anonymous_events(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        events: &[UserEvent],
+        counting: CountingPolicy,
+        when: impl Into<CommandTime>,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let CommandTime { asked_at, proposed_at: now } = when.into();
+        check_events(events)?;
+        let erasure = read_erasure_record(reader, &self.cipher, user, now)?;
+        let has = |key: &[u8]| reader.get(key).is_ok_and(|row| row.is_some());
+        // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
+        let is_erased = |event: &UserEvent| {
+            erasure.is_erased_after(asked_at)
+                || erasure.covers_event(event, LogVersion::NEWEST, has)
+        };
+        self.build_aggregate(reader, now, |salt| {
+            let remaining = events.iter().filter(|event| !is_erased(event));
+            let events =
+                remaining.map(|event| anonymize_event(salt, user, event, counting)).collect();
+            AggregateBody { events, ..AggregateBody::default() }
+        })
+    }
+
+    /// Adds to the cells of the report. The command has each mark only as a hash under the day's salt.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_tallies(
+        &self,
+        reader: &RowReader,
+        tallies: &[TallyChange],
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_aggregate(reader, now, |salt| {
+            let mut tallies = tallies.to_vec();
+            for tally in tallies.iter_mut().filter(|tally| !tally.mark.is_empty()) {
+                tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
+                tally.list_mark = salt.keyed_hash("reactions", &[&tally.list_mark]).into();
+            }
+            AggregateBody { tallies, ..AggregateBody::default() }
+        })
+    }
+
+    /// Does the same for revenue. It needs log version 13.
+    ///
+    /// # Errors
+    /// [`CommandBuildError`].
+    pub fn record_revenue(
+        &self,
+        reader: &RowReader,
+        changes: &[RevenueChange],
+        now: UnixMillis,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        self.build_aggregate(reader, now, |salt| {
+            let mut revenue = changes.to_vec();
+            for change in &mut revenue {
+                change.mark = salt.keyed_hash("revenue", &[&change.mark]).into();
+            }
+            AggregateBody { revenue, ..AggregateBody::default() }
+        })
+    }
+
+    fn build_aggregate(
+        &self,
+        reader: &RowReader,
+        now: UnixMillis,
+        build_body: impl FnOnce(&DataKey) -> AggregateBody,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        let day =
+            day_of(now).ok_or_else(|| CommandRefusal::malformed("the time is before 1970"))?;
+        let (salt, wrapped) = self.get_or_create_salt(reader, day)?;
+        let plain = build_body(&salt).encode_to_vec();
+        let context = self.cipher.day_context(day);
+        let body = salt.seal_body(self.entropy.as_ref(), &context, &plain)?;
+        let change = AggregateEvents { day, salt: Some(wrapped), body: Some(body) };
+        Ok(self.encode_command(Change::Aggregate(change), now))
+    }
+
+    fn build_user_change(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+        change: Body,
+        when: CommandTime,
+    ) -> Result<Pinned<Bytes>, CommandBuildError> {
+        // INVARIANT: the erasure epoch is read before the key. If the user is erased between the two reads, the
+        // command has the old epoch and is refused. In the other order, the command would carry the old key
+        // into the new epoch.
+        let erasure_epoch =
+            read_erasure_record(reader, &self.cipher, user, when.proposed_at)?.erasure_epoch();
+        let (key, wrapped) = self.get_or_create_key(reader, user)?;
+        let plain = PersonBody { change: Some(change) }.encode_to_vec();
+        let context = self.cipher.body_context(user);
+        let body = key.seal_body(self.entropy.as_ref(), &context, &plain)?;
+        let change = PersonChange {
+            row_key: user.as_bytes().to_vec(),
+            key: Some(wrapped),
+            body: Some(body),
+            life: erasure_epoch,
+            asked_ms: when.asked_at.0,
+            origin: self.origin.into(),
+        };
+        Ok(self.encode_command(Change::Person(change), when.proposed_at))
+    }
+
+    /// Returns the user's data key, or a fresh key for a new user.
+    fn get_or_create_key(
+        &self,
+        reader: &RowReader,
+        user: &UserKey,
+    ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
+        if let Some(wrapped) = read_wrapped_key(reader, user)? {
+            return Ok((self.cipher.unwrap_data_key(user, &wrapped)?, wrapped));
+        }
+        let key = DataKey::generate(self.entropy.as_ref())?;
+        let wrapped = self.cipher.wrap_data_key(user, &key)?;
+        Ok((key, wrapped))
+    }
+
+    fn get_or_create_salt(
+        &self,
+        reader: &RowReader,
+        day: u32,
+    ) -> Result<(DataKey, WrappedKey), CommandBuildError> {
+        let stored = read_salt(reader)?.filter(|row| row.day == day);
+        if let Some(wrapped) = stored.and_then(|row| row.salt) {
+            return Ok((self.cipher.unwrap_salt(day, &wrapped)?, wrapped));
+        }
+        let salt = DataKey::generate(self.entropy.as_ref())?;
+        let wrapped = self.cipher.wrap_salt(day, &salt)?;
+        Ok((salt, wrapped))
+    }
+
+    /// Builds a command that needs no sealing.
+    pub fn encode_command(&self, change: Change, now: UnixMillis) -> Pinned<Bytes> {
+        let command = UsersCommand {
+            format: FORMAT,
+            at_ms: now.0,
+            tenant: DEFAULT_TENANT,
+            change: Some(change),
+        };
+        Pinned::new(self.cipher.home().clone(), command.encode_to_vec().into())
+    }
+}

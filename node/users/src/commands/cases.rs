@@ -1,0 +1,62 @@
+//! The cases of the desk. A case is a plain row that outlives an erasure. The words of a complaint are the user's data.
+
+use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
+
+use super::apply::parse_user_key;
+use super::user_writer::UserWriter;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::schema::{FORMAT, UsersRowKind};
+
+/// The most complaints of one user. They expire with their cases.
+const COMPLAINTS_MAX: usize = 50;
+
+/// Opens a case, or answers it. A repeated command changes nothing.
+pub(super) fn record_case(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &CaseChange,
+) -> Result<CommandOutcome, ApplyError> {
+    let user = parse_user_key(&change.row_key)?;
+    let at = UsersRowKind::Case.user_part_key(&user, &change.id);
+    let new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
+    let row = match batch.get_plain::<CaseRow>(&at)? {
+        None => new,
+        Some(answered) if answered.answered_ms.is_some() => answered,
+        Some(open) => CaseRow { answered_ms: new.answered_ms, by: new.by, ..open },
+    };
+    batch.put_plain(at, &row).map(|()| CommandOutcome::default())
+}
+
+/// Stores a complaint, or its first answer.
+pub(super) fn record_complaint(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    change: ComplaintRow,
+) -> Result<CommandOutcome, ApplyError> {
+    let prefix = writer.row_key(UsersRowKind::Complaint);
+    let at = UsersRowKind::Complaint.user_part_key(&writer.user, &change.id);
+    let new = change.complaint.unwrap_or_default();
+    let stored = batch.get_sealed::<ComplaintRow>(&writer.key, &at)?.and_then(|row| row.complaint);
+    let complaint = match stored {
+        Some(mut stored) => {
+            stored.answer = stored.answer.or(new.answer);
+            stored
+        }
+        // An answer must not bring back a user who was erased meanwhile.
+        None if new.text.is_empty() => return Err(CommandRefusal::superseded().into()),
+        None if batch.stored_rows(&prefix).len() >= COMPLAINTS_MAX => {
+            let reason = format!("{COMPLAINTS_MAX} complaints are stored, no more fit");
+            return Err(CommandRefusal::limit_exceeded(reason).into());
+        }
+        None => new,
+    };
+    let row = ComplaintRow { format: FORMAT, id: change.id, complaint: Some(complaint) };
+    batch.put_sealed(&writer.key, at, &row).map(|()| CommandOutcome::default())
+}
+
+/// Deletes the complaint of a case that expires.
+pub(super) fn delete_complaint(batch: &mut CommandBatch<'_, '_>, case_key: &[u8]) {
+    if let Some((user, id)) = UsersRowKind::Case.read_user_part(case_key) {
+        batch.delete(UsersRowKind::Complaint.user_part_key(&user, id));
+    }
+}

@@ -1,0 +1,80 @@
+//! The checks of a command before it is proposed.
+
+use std::ops::Bound;
+
+use bailiwick_proto::store::users_command::Change;
+
+use super::apply::{decode_command, parse_user_key};
+use super::builder::CommandBuildError;
+use crate::crypto::UserKey;
+use crate::read::{RowReader, UserReadError};
+use crate::rows::outcome::CommandRefusal;
+use crate::rows::row_cipher::RowCipher;
+use crate::rows::schema::UsersRowKind;
+
+/// The most events that are stored for one user, about a million. An export or an erasure reads all of them.
+const EVENTS_MAX: usize = SAMPLED_EVENTS_MAX << 14;
+/// The events of a user are counted in a sample: those whose hashed id begins with a number below
+/// [`SAMPLE_END`]. Hashes are spread evenly, so these are one in 2^14.
+const SAMPLED_EVENTS_MAX: usize = 64;
+const SAMPLE_END: u16 = 4;
+/// The same for buckets, which have about 32 events each.
+const BUCKET_SAMPLE_END: u16 = 32 * SAMPLE_END;
+
+/// Checks a command before it is proposed. The command must be well-formed, of a known version, and sealed
+/// under keys that this node has.
+///
+/// If a leader let a command under an unknown key into the log, every replica that lacks the key would stop.
+///
+/// # Errors
+/// [`CommandBuildError`].
+pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBuildError> {
+    match decode_command(command)?.change {
+        Some(Change::Person(change)) => {
+            let user = parse_user_key(&change.row_key)?;
+            let key = change.key.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+            cipher.unwrap_data_key(&user, &key)?;
+        }
+        Some(Change::Aggregate(change)) => {
+            let salt = change.salt.ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
+            cipher.unwrap_salt(change.day, &salt)?;
+        }
+        Some(Change::Erase(change)) => {
+            let user = super::erase::check_erasure(&change)?;
+            let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+            cipher.unwrap_marks_key(&user, &marks)?;
+        }
+        Some(
+            Change::Erased(_)
+            | Change::Expire(_)
+            | Change::DeskCase(_)
+            | Change::LogHead(_)
+            | Change::Census(_)
+            | Change::Orders(_)
+            | Change::Statement(_)
+            | Change::HomeLearning(_),
+        ) => {}
+        None => return Err(CommandRefusal::unknown_change().into()),
+    }
+    Ok(())
+}
+
+/// Checks that the user may store more events. The number of stored events is estimated.
+pub(super) fn check_room_for_events(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<(), CommandBuildError> {
+    let kinds = [(UsersRowKind::Event, SAMPLE_END), (UsersRowKind::Bucket, BUCKET_SAMPLE_END)];
+    let [rows, buckets] = kinds.map(|(kind, end)| {
+        let [from, to] = [0, end].map(|id| kind.user_part_key(user, &id.to_be_bytes()));
+        let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
+        reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)
+    });
+    match rows?.len() + buckets?.len() < SAMPLED_EVENTS_MAX {
+        true => Ok(()),
+        false => {
+            let reason = format!("about {EVENTS_MAX} events are stored, no more fit");
+            Err(CommandRefusal::limit_exceeded(reason).into())
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! The erasure of a user. It deletes all of the user's rows, and removes the user from the counters.
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::limits;
+use bailiwick_proto::store::{
+    ErasePerson, ErasedLearning, ErasureRow, MergedRow, NoteErased, SliceErasure, SlicesRow,
+    TombstoneRow,
+};
+use bailiwick_raft::types::LogVersion;
+
+use super::apply::parse_user_key;
+use super::event_rows::uncount_events;
+use super::user_writer::{UserWriter, delete_user};
+use crate::crypto::UserKey;
+use crate::rows::bucket::open_bucket;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::rows::row_cipher::RowCipher;
+use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
+use crate::rows::tombstone::{ErasureRecord, PendingTombstone, find_departure, tombstone_key};
+
+/// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
+const MARKS_MAX: usize = 10_000;
+/// The most erasures of other ids that one row names. With more it would not fit.
+const LINKED_ERASURES_MAX: usize = 512;
+/// The number of bytes of the hashes in a command.
+const HASH_BYTES: usize = 32;
+
+/// Checks the fields of a command that have a fixed length.
+pub(super) fn check_erasure(change: &ErasePerson) -> Result<UserKey, CommandRefusal> {
+    if change.receipt.len() != HASH_BYTES || change.holder.len() != HASH_BYTES {
+        return Err(CommandRefusal::malformed(format!("a receipt's hash has {HASH_BYTES} bytes")));
+    }
+    parse_user_key(&change.row_key)
+}
+
+/// Erases all data of a user. The same command again changes nothing.
+pub(crate) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &ErasePerson,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let user = check_erasure(change)?;
+    let receipt = erasure_row_key(&change.receipt);
+    if batch.contains_key(&receipt) {
+        return Ok(CommandOutcome::default());
+    }
+    let marks =
+        change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+    // As with consent, an edge whose clock is ahead must not block later requests at other edges for long. So
+    // the request time is at most the leader's time plus the allowed clock skew. Without the skew, a leader
+    // whose clock is behind would let requests through that this edge received before the erasure.
+    let latest = now.plus_ms(limits::CLOCK_SKEW_MS_MAX);
+    let asked_at = if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
+    let previous =
+        ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
+    previous.check_not_erased_since(asked_at)?;
+    let previous = match batch.log_version() >= LogVersion::SECOND {
+        true => previous,
+        false => ErasureRecord::default(),
+    };
+    let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
+    let tombstone = PendingTombstone::new(
+        batch.cipher,
+        &user,
+        previous,
+        (asked_at, now),
+        erasure_epoch,
+        marks,
+    )?;
+    let mut row = ErasureRow {
+        format: FORMAT,
+        asked_ms: asked_at.0,
+        erased_ms: now.0,
+        log_index: erasure_epoch,
+        epoch: marks.epoch,
+        holder: change.holder.clone(),
+        ..ErasureRow::default()
+    };
+    let mut opened = UserWriter::open(batch, &user);
+    if batch.log_version() >= LogVersion::TENTH {
+        row.deadline_days = change.deadline_days;
+        opened = match skip_damaged(opened)? {
+            Some(whole) => Ok(whole),
+            None => skip_damaged(UserWriter::open_without_head(batch, &user)),
+        };
+    }
+    let opened = opened?;
+    if batch.log_version() >= LogVersion::TWELFTH {
+        row.found = Some(opened.is_some() || !change.is_unknown);
+        if let Some(receipt) = &change.earlier_receipt {
+            let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(receipt))?;
+            row.found_earlier =
+                earlier.is_some_and(|it| it.found != Some(false) || it.found_earlier);
+        }
+    }
+    let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
+    if let Some(writer) = opened {
+        left_ms = skip_damaged(writer.read_consent(batch))?.flatten().map_or(0, |it| it.left_ms);
+        check_no_later_choice(batch, &writer, asked_at)?;
+        describe_user(batch, &writer, change, &mut row)?;
+        uncount_and_mark(batch, &writer, &tombstone)?;
+    }
+    delete_user(batch, &user);
+    let mut tombstone = tombstone.row().clone();
+    if batch.log_version() >= LogVersion::THIRTEENTH {
+        row.linked = change.linked.iter().take(LINKED_ERASURES_MAX).cloned().collect();
+        mark_departure(&mut tombstone, change, left_ms);
+    }
+    if batch.log_version() >= LogVersion::NINTH {
+        tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
+        if let Some(receipt) = &change.earlier_receipt {
+            inherit_open_parts(batch, receipt, &mut row)?;
+        }
+    }
+    row.name = row.name.take().filter(|_| !row.slices.is_empty());
+    batch.put_plain(tombstone_key(&user), &tombstone)?;
+    batch.put_plain(receipt, &row)?;
+    Ok(CommandOutcome::default())
+}
+
+/// Notes in the tombstone where the user has gone. A departure outlasts later erasures.
+fn mark_departure(tombstone: &mut TombstoneRow, change: &ErasePerson, left_ms: i64) {
+    let is_leaving = change.is_move && change.merged_into.is_none();
+    tombstone.left_ms = Some(if is_leaving { tombstone.asked_ms } else { left_ms });
+    tombstone.merged_into.clone_from(&change.merged_into);
+}
+
+/// Fills in what the report and the next training run must know of the erased rows.
+fn describe_user(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    change: &ErasePerson,
+    row: &mut ErasureRow,
+) -> Result<(), ApplyError> {
+    let key_row = batch.get(&writer.row_key(UsersRowKind::Key));
+    row.epoch = row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+    row.learning = training_exposure(batch, writer, change.learnable)?.into();
+    row.slices = pending_slices(batch, writer)?;
+    if batch.log_version() < LogVersion::THIRTEENTH {
+        return Ok(());
+    }
+    row.role = writer.role().into();
+    row.created_ms = writer.head.as_ref().map_or(0, |head| head.created_ms);
+    let merged = batch.get_sealed::<MergedRow>(&writer.key, &writer.row_key(UsersRowKind::Merged));
+    row.name = skip_damaged(merged)?.flatten().and_then(|merged| merged.name);
+    // The history of a merged guest lives on, so the next model does not lack it.
+    if change.merged_into.is_some() {
+        row.learning = ErasedLearning::No.into();
+    }
+    Ok(())
+}
+
+/// Takes over what an earlier erasure may still wait for. Its answer may have been lost, and with it its id. A domain
+/// that has confirmed is asked again, since its files may still hold the user.
+fn inherit_open_parts(
+    batch: &CommandBatch<'_, '_>,
+    earlier_receipt: &[u8],
+    row: &mut ErasureRow,
+) -> Result<(), ApplyError> {
+    let earlier: ErasureRow =
+        batch.get_plain(&erasure_row_key(earlier_receipt))?.unwrap_or_default();
+    for slice in earlier.slices {
+        let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::THIRTEENTH;
+        if is_open && row.slices.iter().all(|own| own.domain != slice.domain) {
+            row.slices.push(SliceErasure { erased_ms: 0, ..slice });
+        }
+    }
+    row.name = row.name.take().or(earlier.name);
+    row.linked.extend(earlier.linked);
+    row.linked.truncate(LINKED_ERASURES_MAX);
+    Ok(())
+}
+
+/// Refuses the erasure if the user made a choice after asking for it. A request that was held up must not undo that.
+fn check_no_later_choice(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    asked_at: UnixMillis,
+) -> Result<(), ApplyError> {
+    match skip_damaged(writer.read_consent(batch))?.flatten() {
+        Some(consent) if asked_at.0 < consent.asked_ms => Err(CommandRefusal::superseded().into()),
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether training sums may contain data of the user. They contain none if the user has no interactions, or if
+/// no app sent the facts that decide about training.
+fn training_exposure(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    is_trainable: bool,
+) -> Result<ErasedLearning, ApplyError> {
+    let facts = skip_damaged(writer.read_facts(batch))?.flatten();
+    let profile = skip_damaged(writer.read_profile(batch))?.flatten().unwrap_or_default();
+    let has_interactions = !profile.explicit.is_empty() || !profile.behaviour.is_empty();
+    Ok(match (facts.is_some() && has_interactions, is_trainable) {
+        (false, _) => ErasedLearning::No,
+        (true, false) => ErasedLearning::Perhaps,
+        (true, true) => ErasedLearning::Yes,
+    })
+}
+
+fn pending_slices(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+) -> Result<Vec<SliceErasure>, ApplyError> {
+    let row = batch.get_sealed::<SlicesRow>(&writer.key, &writer.row_key(UsersRowKind::Slices));
+    let pending = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
+    Ok(skip_damaged(row)?.flatten().unwrap_or_default().domains.into_iter().map(pending).collect())
+}
+
+/// Removes the user from the items' counters, and marks the ids of recent events.
+fn uncount_and_mark(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    tombstone: &PendingTombstone,
+) -> Result<(), ApplyError> {
+    writer.update_counters(batch, &BTreeMap::new())?;
+    let rows = uncount_events(batch, writer, usize::MAX)?;
+    let mut marks =
+        Vec::from_iter(rows.iter().filter_map(|(event, _)| tombstone.event_mark_key(event)));
+    let buckets = writer.list_buckets(batch, 0, usize::MAX);
+    let events = buckets
+        .iter()
+        .flat_map(|row| open_bucket(batch.cipher, &writer.key, &row.key, &row.value))
+        .flatten();
+    marks.extend(events.filter_map(|event| tombstone.event_mark_key(&event)).take(MARKS_MAX));
+    marks.into_iter().try_for_each(|mark| batch.put(mark, Vec::new()))
+}
+
+/// Records that another domain has erased its slice, or that the erasure waits for one more domain.
+pub(crate) fn record_slice_erasure(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &NoteErased,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    DomainId::new(change.domain.as_str()).map_err(|e| CommandRefusal::malformed(e.to_string()))?;
+    let at = erasure_row_key(&change.receipt);
+    let row: Option<ErasureRow> = batch.get_plain(&at)?;
+    let mut row = row.ok_or_else(|| CommandRefusal::malformed("there is no such erasure"))?;
+    if change.awaits_former_home && batch.log_version() >= LogVersion::FOURTH {
+        if row.slices.iter().all(|slice| slice.domain != change.domain) {
+            row.slices.push(SliceErasure {
+                domain: change.domain.clone(),
+                erased_ms: 0,
+                is_former_home: true,
+            });
+            batch.put_plain(at, &row)?;
+        }
+        return Ok(CommandOutcome::default());
+    }
+    let slice = row.slices.iter_mut().find(|s| s.domain == change.domain && s.erased_ms == 0);
+    if let Some(slice) = slice {
+        slice.erased_ms = now.0;
+        row.name = row.name.take().filter(|_| row.slices.iter().any(|it| it.erased_ms == 0));
+        batch.put_plain(at, &row)?;
+    }
+    Ok(CommandOutcome::default())
+}

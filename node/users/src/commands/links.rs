@@ -1,0 +1,98 @@
+//! The rows that lead from a user to the same person elsewhere: slices, a new home, an account and its guests.
+
+use bailiwick_core::ids::DomainId;
+use bailiwick_proto::store::{MergedRow, SliceNote, SlicesRow, TombstoneRow, UserRole};
+use bailiwick_raft::types::LogVersion;
+
+use super::apply::parse_user_key;
+use super::user_writer::UserWriter;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandRefusal};
+use crate::rows::schema::{FORMAT, UsersRowKind};
+use crate::rows::tombstone::tombstone_key;
+
+/// The most domains that may hold a slice of one user.
+const SLICES_MAX: usize = 256;
+/// The newest guests that an account remembers.
+pub const GUESTS_MAX: usize = 1000;
+
+/// Records that a domain holds a slice of the user, or is the user's new home. A repeated note changes nothing.
+pub(super) fn record_slice(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+    note: &SliceNote,
+) -> Result<(), ApplyError> {
+    let domain = DomainId::new(note.domain.as_str()).map_err(CommandRefusal::from)?;
+    if domain == *batch.cipher.home() {
+        return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
+    }
+    let at = writer.row_key(UsersRowKind::Slices);
+    let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    row.format = FORMAT;
+    if note.is_new_home && batch.log_version() >= LogVersion::THIRTEENTH {
+        row.new_home = Some(note.domain.clone());
+    } else if row.domains.contains(&note.domain) {
+        return Ok(());
+    } else {
+        row.domains.push(note.domain.clone());
+        row.domains.sort();
+    }
+    if row.domains.len() > SLICES_MAX {
+        let reason = format!("over {SLICES_MAX} domains hold a slice");
+        return Err(CommandRefusal::limit_exceeded(reason).into());
+    }
+    batch.put_sealed(&writer.key, at, &row)
+}
+
+/// Forgets the departure of a user who is back, and the home that the user had gone to.
+pub(super) fn record_return(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+) -> Result<(), ApplyError> {
+    let at = writer.row_key(UsersRowKind::Slices);
+    if let Some(row) = batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
+        batch.put_sealed(&writer.key, at, &SlicesRow { new_home: None, ..row })?;
+    }
+    let at = tombstone_key(&writer.user);
+    let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
+    batch.put_plain(at, &TombstoneRow { left_ms: Some(0), ..row })
+}
+
+/// Adds guests to an account's row, or the account to a guest's. A guest keeps its first account. A change that names
+/// neither only marks an account.
+pub(super) fn record_merge(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+    others: MergedRow,
+) -> Result<(), ApplyError> {
+    let mut keys = others.account.iter().chain(&others.guests);
+    keys.try_for_each(|key| parse_user_key(key).map(drop))?;
+    let at = writer.row_key(UsersRowKind::Merged);
+    let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    if batch.log_version() >= LogVersion::THIRTEENTH {
+        row.account = row.account.or(take_merged_into(batch, writer)?);
+        row.name = others.name.or(row.name);
+        let is_new = writer.head.as_ref().is_some_and(|head| head.entries().next().is_none());
+        if is_new && row.guests.is_empty() {
+            row.first_guest = others.guests.first().cloned();
+        }
+        let is_guest = row.account.is_some() || others.account.is_some();
+        writer.put_role(if is_guest { UserRole::Guest } else { UserRole::Account });
+    }
+    row.guests.retain(|guest| !others.guests.contains(guest));
+    row.guests.extend(others.guests);
+    row.guests.drain(..row.guests.len().saturating_sub(GUESTS_MAX));
+    (row.format, row.account) = (FORMAT, row.account.or(others.account));
+    batch.put_sealed(&writer.key, at, &row)
+}
+
+/// Takes the account from the tombstone of a guest whose merge has just erased it. So no other account gets in between.
+fn take_merged_into(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &UserWriter,
+) -> Result<Option<Vec<u8>>, ApplyError> {
+    let at = tombstone_key(&writer.user);
+    let mut row: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+    let Some(account) = row.merged_into.take() else { return Ok(None) };
+    batch.put_plain(at, &row).map(|()| Some(account))
+}

@@ -1,0 +1,44 @@
+//! The heads of the nodes' decision logs. A head can only be extended, so a node can't take back what it has sealed.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::{LogHead, LogHeadRow};
+
+use crate::decision_log::extend_digest;
+use crate::decision_log::folder::{LogExpiry, LogFileName};
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::schema::{FORMAT, log_head_key};
+
+pub(super) fn extend_head(
+    batch: &mut CommandBatch<'_, '_>,
+    head: &LogHead,
+) -> Result<CommandOutcome, ApplyError> {
+    let at = log_head_key(&head.file);
+    // No node may shed a head before the time that the file's name promises.
+    let expiry = LogExpiry { now: UnixMillis(0), log_days_max: 0 };
+    let promised = LogFileName::parse(&head.file).map_or(0, |name| expiry.find_end(name).0);
+    let expires_ms = head.expires_ms.max(promised);
+    let new = || LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
+    let mut row = batch.get_plain(&at)?.unwrap_or_else(new);
+    let sealed: u64 = row.lengths.iter().copied().map(u64::from).sum();
+    if head.file.is_empty() || head.offset != sealed {
+        return Err(CommandRefusal::superseded().into());
+    }
+    row.lengths.push(head.length);
+    (row.digest, row.signature) =
+        (extend_digest(&row.digest, &head.sha256), head.signature.clone());
+    batch.put_plain(at, &row).map(|()| CommandOutcome::default())
+}
+
+/// Notes the time of a head that expires. So an audit sees if one was deleted before its time.
+pub(super) fn note_expired_head(
+    batch: &mut CommandBatch<'_, '_>,
+    key: &[u8],
+) -> Result<(), ApplyError> {
+    let read_end = |key: &[u8]| {
+        batch.get_plain::<LogHeadRow>(key).map(|row| row.unwrap_or_default().expires_ms)
+    };
+    let expires_ms = read_end(key)?.max(read_end(&log_head_key(""))?);
+    let row = LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
+    batch.put_plain(log_head_key(""), &row)
+}

@@ -1,0 +1,107 @@
+//! The rows about orders, which name no user: the marks by which each line counts once, and the number of
+//! different buyers in one import.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::limits::ORDER_LINES_MAX;
+use bailiwick_core::policy::SupportFloor;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{CounterRow, JointBuyers, OrderMarkRow, OrderSpanRow, OrdersChange};
+
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::counters::{counter_key, day_of};
+use crate::rows::event::UserEvent;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::schema::{FORMAT, UsersRowKind, kind_key, pair_key};
+
+pub(super) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &OrdersChange,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    let marked_day = day_of(now).unwrap_or_default();
+    for line in &change.lines {
+        let key = UsersRowKind::OrderMark.named_key(&line.hash);
+        let new = OrderMarkRow { format: FORMAT, day: line.day, state: line.state, marked_day };
+        let row = batch.get_plain(&key)?.unwrap_or(new);
+        batch.put_plain(key, &OrderMarkRow { state: row.state.max(line.state), ..row })?;
+    }
+    for JointBuyers { key, people } in &change.buyers {
+        let counters = [UsersRowKind::Counter, UsersRowKind::Pair, UsersRowKind::KindCounter];
+        if UsersRowKind::from_key(key).is_none_or(|kind| !counters.contains(&kind)) {
+            return Err(CommandRefusal::malformed("buyers belong to a counter").into());
+        }
+        let at_ms = i64::from(marked_day) * DAY_MS;
+        let new = CounterRow { format: FORMAT, at_ms, ..CounterRow::default() };
+        let row = batch.get_plain(key)?.unwrap_or(new);
+        let joint_people = row.joint_people.max(*people);
+        batch.put_plain(key.clone(), &CounterRow { joint_people, ..row })?;
+    }
+    Ok(CommandOutcome::default())
+}
+
+/// Widens the span of expired marks by one that is about to go. An order of these days counts as seen.
+pub(super) fn note_expired_mark(
+    batch: &mut CommandBatch<'_, '_>,
+    key: &[u8],
+) -> Result<(), ApplyError> {
+    let Some(OrderMarkRow { day, .. }) = batch.get_plain(key)? else { return Ok(()) };
+    let at = UsersRowKind::OrderSpan.prefix();
+    let first = OrderSpanRow { format: FORMAT, first_day: day, last_day: day };
+    let span = batch.get_plain(&at)?.unwrap_or(first);
+    let (first_day, last_day) = (span.first_day.min(day), span.last_day.max(day));
+    batch.put_plain(at, &OrderSpanRow { first_day, last_day, ..span })
+}
+
+/// Counts the different buyers of each item, pair and pair of kinds among the users of one import.
+#[derive(Default)]
+pub struct BuyerCensus(BTreeMap<Vec<u8>, CountedBuyers>);
+
+#[derive(Default)]
+struct CountedBuyers {
+    people: u32,
+    linked_people: u32,
+}
+
+impl BuyerCensus {
+    /// Adds the purchases of one more user, of which the `linked` ones are stored with that user.
+    pub fn add_user(&mut self, linked: &[UserEvent], counted: &[UserEvent]) {
+        let linked = list_counters(linked);
+        for key in linked.union(&list_counters(counted)) {
+            let buyers = self.0.entry(key.clone()).or_default();
+            buyers.people += 1;
+            buyers.linked_people += u32::from(linked.contains(key));
+        }
+    }
+
+    /// Returns the counts that no other row proves: those of both sorts of buyers. None is below the least floor.
+    #[must_use]
+    pub fn into_joint_buyers(self) -> Vec<JointBuyers> {
+        let is_telling = |buyers: &CountedBuyers| {
+            buyers.people >= SupportFloor::default().pair_min
+                && (1..buyers.people).contains(&buyers.linked_people)
+        };
+        let telling = self.0.into_iter().filter(|(_, buyers)| is_telling(buyers));
+        telling.map(|(key, buyers)| JointBuyers { key, people: buyers.people }).collect()
+    }
+}
+
+/// Returns the keys of the counters to which one user's purchases add.
+fn list_counters(purchases: &[UserEvent]) -> BTreeSet<Vec<u8>> {
+    let (mut keys, mut orders) = (BTreeSet::new(), BTreeMap::<_, Vec<&UserEvent>>::new());
+    for purchase in purchases {
+        keys.insert(counter_key(purchase.item.as_str()));
+        let lines = orders.entry(purchase.order.as_ref().ok_or(purchase.at)).or_default();
+        if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == purchase.item) {
+            continue;
+        }
+        for line in &*lines {
+            keys.insert(pair_key(line.item.as_str(), purchase.item.as_str()));
+            let kinds = line.item_kind.zip(purchase.item_kind);
+            keys.extend(kinds.map(|(one, other)| kind_key(&[one, other])));
+        }
+        lines.push(purchase);
+    }
+    keys
+}

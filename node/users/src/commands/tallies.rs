@@ -1,0 +1,93 @@
+//! Adds lists and reactions to the cells of the reports.
+
+use bailiwick_core::report::TallyCounts;
+use bailiwick_core::rng::CounterRng;
+use bailiwick_proto::store::{CensusChange, ListLabel, RevenueChange, TallyChange, TallyRow};
+use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+
+use crate::crypto::DataKey;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::rows::schema::UsersRowKind;
+use crate::rows::tally::{
+    ListCells, StoredTally, census_key, census_to_row, label_to_cells, label_to_revenue_cells,
+    revenue_to_row, row_to_census, row_to_revenue, tally_key,
+};
+
+/// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
+/// bits mean nothing once the day has ended. An experiment must know a person again on a later day.
+pub(super) fn add_tally(
+    batch: &mut CommandBatch<'_, '_>,
+    salt: &DataKey,
+    change: &TallyChange,
+) -> Result<(), ApplyError> {
+    let malformed =
+        || CommandRefusal::malformed("a tally needs a label with a day, and four counts");
+    let label = change.label.clone().filter(|label| label.day > 0).ok_or_else(malformed)?;
+    // A replica of an earlier release would skip the purpose.
+    let has_purposes = batch.log_version() >= LogVersion::THIRTEENTH;
+    let label = ListLabel { purpose: if has_purposes { label.purpose } else { 0 }, ..label };
+    let counts: TallyCounts = change.counts.as_slice().try_into().map_err(|_| malformed())?;
+    let ListLabel { day, experiment, bucket, .. } = label;
+    let mut add_to_cell = |key: Vec<u8>, bucket: u32, seed: u64| {
+        let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();
+        let mut stored =
+            stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
+        stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
+        stored.tally.add_counts(bucket as usize, &counts);
+        for person in &change.people {
+            stored.tally.people.add_person(CounterRng::new(seed).draw_u64((*person).into()));
+        }
+        batch.put_plain(key, &stored.into_row())
+    };
+    let ListCells { of_day, of_experiment } = label_to_cells(&label);
+    if let Some(cell) = of_experiment {
+        add_to_cell(tally_key(0, &cell), bucket, experiment.into())?;
+    }
+    let seed = u128::from_le_bytes(salt.keyed_hash("people", &[])) as u64;
+    add_to_cell(tally_key(day, &of_day), 0, seed)
+}
+
+/// Adds a purchase to the revenue of the day on which it was booked, or takes it back there.
+pub(super) fn add_revenue(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &RevenueChange,
+) -> Result<(), ApplyError> {
+    let malformed = || CommandRefusal::malformed("revenue needs a label, a price and a day");
+    let (label, sale) = change.label.as_ref().zip(change.sale.as_ref()).ok_or_else(malformed)?;
+    let (day, amount) =
+        (sale.booked_day.ok_or_else(malformed)?, sale.price * f64::from(sale.quantity));
+    let ListCells { of_day, of_experiment } = label_to_revenue_cells(label, &sale.currency);
+    let of_experiment = of_experiment.map(|cell| (cell, label.bucket as usize));
+    for (cell, bucket) in of_experiment.into_iter().chain([(of_day, 0)]) {
+        let key = UsersRowKind::Revenue.day_key(day, &cell.encode_to_vec());
+        let stored = skip_damaged(batch.get_plain(&key))?.flatten();
+        if change.is_refund && stored.is_none() {
+            continue;
+        }
+        let mut tally = stored.map(row_to_revenue).unwrap_or_default();
+        if change.is_refund {
+            tally.refund_purchase(bucket, amount);
+        } else {
+            tally.add_purchase(bucket, amount, change.buyer, day);
+        }
+        batch.put_plain(key, &revenue_to_row(tally))?;
+    }
+    Ok(())
+}
+
+/// Adds a node's counts to the cells of the census.
+pub(super) fn add_to_census(
+    batch: &mut CommandBatch<'_, '_>,
+    change: &CensusChange,
+) -> Result<CommandOutcome, ApplyError> {
+    for (label, mut cell) in change.cells.iter().cloned().map(row_to_census) {
+        let key = census_key(label.day, &label);
+        if let Some(stored) = skip_damaged(batch.get_plain(&key))?.flatten() {
+            cell.add_cell(&row_to_census(stored).1);
+        }
+        batch.put_plain(key, &census_to_row(label, cell))?;
+    }
+    Ok(CommandOutcome::default())
+}

@@ -1,0 +1,125 @@
+//! Events that are linked to their user.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::LinkedEvents;
+use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::types::LogVersion;
+
+use super::undo::UndoableEvents;
+use super::user_writer::UserWriter;
+use crate::rows::blocks::BlockedItemsBuilder;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::event::{EventKind, UserEvent, check_event_count};
+use crate::rows::facts::merge_facts;
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
+use crate::rows::profile::ProfileBuilder;
+use crate::rows::tombstone::ErasureRecord;
+
+/// Parses the events of a command. An event time after the command's own time counts as the command's time.
+pub(super) fn parse_events(
+    events: &LinkedEvents,
+    log_version: LogVersion,
+    now: UnixMillis,
+) -> Result<Vec<UserEvent>, CommandRefusal> {
+    check_event_count(events.events.len())?;
+    let has_sales = log_version >= LogVersion::THIRTEENTH;
+    let clamped = |event: UserEvent| UserEvent {
+        at: event.at.min(now),
+        sale: event.sale.filter(|_| has_sales),
+        is_by_order: event.is_by_order && has_sales,
+        ..event
+    };
+    events.events.iter().map(|row| UserEvent::from_row(row).map(clamped)).collect()
+}
+
+/// Drops events from before an erasure, and returns the others. If the request was made before the erasure, all
+/// events are dropped. Each dropped event gets a mark, so that the group recognizes it if it is sent again.
+pub(super) fn without_erased(
+    batch: &mut CommandBatch<'_, '_>,
+    erasure: &ErasureRecord,
+    events: Vec<UserEvent>,
+    asked_at: UnixMillis,
+) -> Result<Vec<UserEvent>, ApplyError> {
+    let all_erased = erasure.is_erased_after(asked_at);
+    let is_erased = |event: &UserEvent| {
+        let has = |key: &[u8]| batch.contains_key(key);
+        all_erased || erasure.covers_event(event, batch.log_version(), has)
+    };
+    let (erased, remaining): (Vec<_>, Vec<_>) = events.into_iter().partition(is_erased);
+    let marks = erased.iter().filter_map(|event| erasure.event_mark_key(event));
+    marks.into_iter().try_for_each(|mark| batch.put(mark, Vec::new()))?;
+    Ok(remaining)
+}
+
+/// Records events. An event whose id is already stored counts as a duplicate and changes nothing.
+pub(super) fn apply(
+    batch: &mut CommandBatch<'_, '_>,
+    writer: &mut UserWriter,
+    events: &[UserEvent],
+    command: &LinkedEvents,
+    now: UnixMillis,
+) -> Result<CommandOutcome, ApplyError> {
+    if let Some(stated) = &command.facts {
+        let stored = writer.read_facts(batch)?;
+        let merged =
+            merge_facts((stored.as_ref(), writer.role()), stated, batch.log_version(), now)?;
+        // A token has stated them now, however old its events are.
+        if stated.stated_ms != 0 {
+            writer.note_use(now);
+        }
+        if merged != stored {
+            writer.put_facts(batch, merged)?;
+        }
+    }
+    let (mut outcome, key) = (CommandOutcome::default(), writer.key.clone());
+    let mut profile = ProfileBuilder::new(writer.read_profile(batch)?)
+        .with_all_kinds(batch.log_version() >= LogVersion::EIGHTH);
+    let mut undoable = UndoableEvents::new(events);
+    let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
+    for event in events {
+        if writer.has_event(batch, &event.id)? && !is_planted(Mutant::CountTwice) {
+            outcome.duplicates += 1;
+            continue;
+        }
+        outcome.accepted += 1;
+        writer.note_use(event.at);
+        if let Some(target) = &event.undo {
+            let undone =
+                undoable.take_back(batch, writer, (event, target), &mut profile, &mut blocks)?;
+            let is_matched = !undone.is_empty();
+            let is_booked =
+                |event: &&UserEvent| event.sale.as_ref().is_some_and(|it| it.booked_day.is_some());
+            outcome.refunds.extend(undone.iter().filter(is_booked).map(UserEvent::to_row));
+            *if is_matched { &mut outcome.undone } else { &mut outcome.unmatched } += 1;
+            // The stored undo lets a repeated one leave newer events alone. One that names its event needs none.
+            if is_matched && target.event.is_none() {
+                writer.add_event(batch, event, None)?;
+            }
+            continue;
+        }
+        undoable.add_event(event);
+        writer.add_event(batch, event, Some(now).filter(|_| !command.uncounted))?;
+        let is_model_2 = batch.log_version() >= LogVersion::FOURTH;
+        if !(command.instructions_only || is_model_2 && event.kind == EventKind::Block) {
+            profile.add_event(event);
+        }
+        match event.kind {
+            EventKind::Follow if is_model_2 => profile.add_follow(event),
+            EventKind::Block => blocks.add_block(batch, event)?,
+            EventKind::Dislike if batch.log_version() >= LogVersion::THIRD => {
+                blocks.add_block(batch, event)?
+            }
+            EventKind::Unblock
+                if blocks.remove_block(batch, &event.item, i64::MIN..=event.at.0)? =>
+            {
+                profile.remove_rejection(event)
+            }
+            _ => {}
+        }
+    }
+    if let Some(row) = profile.into_row() {
+        writer.put_profile(batch, row)?;
+    }
+    blocks.write_changes(batch)?;
+    Ok(outcome)
+}

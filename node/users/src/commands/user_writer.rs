@@ -1,0 +1,443 @@
+//! One user's rows while a command changes them.
+//!
+//! From log version 10 on, changes gather in the head and in buckets, and [`UserWriter::finish`] writes them. Before
+//! that version each value has a row of its own, and is written at once.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use bailiwick_core::ids::{EventId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{
+    ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, KeyRow, ProfileRow, TombstoneRow, UserRole,
+    WrappedKey,
+};
+use bailiwick_raft::store::machine::KeyValue;
+use bailiwick_raft::types::LogVersion;
+
+use super::event_rows;
+use crate::BEFORE_ANY_CHOICE;
+use crate::crypto::{DataKey, UserKey};
+use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::consent::ConsentState;
+use crate::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
+use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
+use crate::rows::head::UserHead;
+use crate::rows::outcome::ApplyError;
+use crate::rows::row_cipher::RowCipher;
+use crate::rows::schema::{FORMAT, UsersRowKind};
+use crate::rows::tombstone::{find_departure, tombstone_key};
+
+/// The events of a bucket that the command has read.
+#[derive(Default)]
+pub(super) struct OpenBucket {
+    pub(super) events: Vec<UserEvent>,
+    pub(super) is_changed: bool,
+}
+
+pub(super) struct UserWriter {
+    pub(super) user: UserKey,
+    pub(super) key: DataKey,
+    wrapped_key: WrappedKey,
+    /// `None` before log version 10.
+    pub(super) head: Option<UserHead>,
+    /// The head as it is stored.
+    stored_head: Option<UserHead>,
+    buckets: BTreeMap<u64, OpenBucket>,
+    origin: ChangeOrigin,
+}
+
+impl UserWriter {
+    /// Opens a stored user as the rows are. Returns `None` if there is none.
+    pub(super) fn open(
+        batch: &CommandBatch<'_, '_>,
+        user: &UserKey,
+    ) -> Result<Option<Self>, ApplyError> {
+        let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(user)) else {
+            return Ok(None);
+        };
+        let (wrapped_key, key, head) = batch.cipher.open_key_row(user, &row, true)?;
+        Ok(Some(Self {
+            user: *user,
+            key,
+            wrapped_key,
+            stored_head: head.clone(),
+            head,
+            buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
+        }))
+    }
+
+    /// Opens a user whose head is damaged. The key still opens the other rows.
+    pub(super) fn open_without_head(
+        batch: &CommandBatch<'_, '_>,
+        user: &UserKey,
+    ) -> Result<Self, ApplyError> {
+        let row = batch.get(&UsersRowKind::Key.user_row_key(user));
+        let wrapped_key = RowCipher::decode_wrapped_key(&row.unwrap_or_default())?;
+        let key = batch.cipher.unwrap_data_key(user, &wrapped_key)?;
+        Ok(Self {
+            user: *user,
+            key,
+            wrapped_key,
+            head: None,
+            stored_head: None,
+            buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
+        })
+    }
+
+    /// Opens a user in the form of the log's version. The proposed key becomes that of a new user.
+    pub(super) fn open_or_create(
+        batch: &mut CommandBatch<'_, '_>,
+        user: &UserKey,
+        (proposed_key, origin): ((WrappedKey, DataKey), ChangeOrigin),
+        now: UnixMillis,
+    ) -> Result<Self, ApplyError> {
+        let mut writer = match Self::open(batch, user)? {
+            Some(mut stored) if batch.log_version() >= LogVersion::TENTH => {
+                stored.convert(batch, now).map(|_| stored)?
+            }
+            Some(stored) => stored,
+            None => Self::create(batch, user, proposed_key, now)?,
+        };
+        writer.origin = origin;
+        // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
+        let was_imported = |head: &UserHead| {
+            head.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
+                && head.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
+        };
+        let is_imported =
+            origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
+        let has_roles = batch.log_version() >= LogVersion::THIRTEENTH;
+        if is_imported && has_roles && writer.role() == UserRole::Open {
+            writer.put_role(UserRole::Account);
+        }
+        Ok(writer)
+    }
+
+    fn create(
+        batch: &mut CommandBatch<'_, '_>,
+        user: &UserKey,
+        (wrapped_key, key): (WrappedKey, DataKey),
+        now: UnixMillis,
+    ) -> Result<Self, ApplyError> {
+        let mut head = (batch.log_version() >= LogVersion::TENTH).then(UserHead::default);
+        if let Some(head) = head.as_mut().filter(|_| batch.log_version() >= LogVersion::THIRTEENTH)
+        {
+            // New rows don't bring back a user who has moved away.
+            let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
+            let left_at = tombstone.as_ref().and_then(find_departure);
+            head.consent = left_at.map(|_| ConsentState { left_at, ..Default::default() }.to_row());
+            head.created_ms = now.0;
+        }
+        let new = Self {
+            user: *user,
+            key,
+            wrapped_key,
+            head,
+            stored_head: None,
+            buckets: BTreeMap::new(),
+            origin: ChangeOrigin::Request,
+        };
+        let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
+        batch.put_plain(new.row_key(UsersRowKind::Key), &row).map(|()| new)
+    }
+
+    pub(super) fn row_key(&self, kind: UsersRowKind) -> Vec<u8> {
+        kind.user_row_key(&self.user)
+    }
+
+    /// Moves the rows of earlier log versions into the head, and the first events into buckets. Returns the number of
+    /// rows that it has read.
+    pub(super) fn convert(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        now: UnixMillis,
+    ) -> Result<usize, ApplyError> {
+        if self.head.is_none() {
+            let (consent, facts) = (self.read_consent(batch)?, self.read_facts(batch)?);
+            let profile = self.read_profile(batch)?.unwrap_or_default();
+            let mut head =
+                UserHead { consent, facts, profile, has_event_rows: true, ..UserHead::default() };
+            let chosen_ms = head.consent.as_ref().map(|row| row.changed_ms);
+            head.used_ms =
+                head.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
+            self.head = Some(head);
+            for kind in [UsersRowKind::Consent, UsersRowKind::Facts, UsersRowKind::Profile] {
+                batch.delete(self.row_key(kind));
+            }
+        }
+        event_rows::convert_events(batch, self, event_rows::CONVERTED_EVENTS_MAX)
+    }
+
+    /// Returns whether some events may have rows of their own.
+    pub(super) fn has_event_rows(&self) -> bool {
+        self.head.as_ref().is_none_or(|head| head.has_event_rows)
+    }
+
+    /// Notes that the user did something at that time.
+    pub(super) fn note_use(&mut self, at: UnixMillis) {
+        if let Some(head) = self.head.as_mut().filter(|_| self.origin != ChangeOrigin::Link) {
+            head.used_ms = head.used_ms.max(Some(at.0));
+        }
+    }
+
+    pub(super) fn role(&self) -> UserRole {
+        self.head.as_ref().map_or(UserRole::Open, |head| head.role)
+    }
+
+    pub(super) fn put_role(&mut self, role: UserRole) {
+        self.head.iter_mut().for_each(|head| head.role = role);
+    }
+
+    pub(super) fn read_consent(
+        &self,
+        batch: &CommandBatch<'_, '_>,
+    ) -> Result<Option<ConsentRow>, ApplyError> {
+        match &self.head {
+            Some(head) => Ok(head.consent.clone()),
+            None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Consent)),
+        }
+    }
+
+    pub(super) fn put_consent(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        row: ConsentRow,
+    ) -> Result<(), ApplyError> {
+        match &mut self.head {
+            Some(head) => head.consent = Some(row),
+            None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Consent), &row)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_facts(
+        &self,
+        batch: &CommandBatch<'_, '_>,
+    ) -> Result<Option<DecisionFacts>, ApplyError> {
+        match &self.head {
+            Some(head) => Ok(head.facts.clone()),
+            None => Ok(batch
+                .get_sealed(&self.key, &self.row_key(UsersRowKind::Facts))?
+                .and_then(|row: FactsRow| row.facts)),
+        }
+    }
+
+    pub(super) fn put_facts(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        facts: Option<DecisionFacts>,
+    ) -> Result<(), ApplyError> {
+        match &mut self.head {
+            Some(head) => head.facts = facts,
+            None => batch.put_sealed(
+                &self.key,
+                self.row_key(UsersRowKind::Facts),
+                &FactsRow { format: FORMAT, facts },
+            )?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_profile(
+        &self,
+        batch: &CommandBatch<'_, '_>,
+    ) -> Result<Option<ProfileRow>, ApplyError> {
+        match &self.head {
+            Some(head) => Ok(Some(head.profile.clone())),
+            None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Profile)),
+        }
+    }
+
+    pub(super) fn put_profile(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        row: ProfileRow,
+    ) -> Result<(), ApplyError> {
+        match &mut self.head {
+            Some(head) => head.profile = row,
+            None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Profile), &row)?,
+        }
+        Ok(())
+    }
+
+    /// Returns the first stored buckets whose bounds are at least `from`.
+    pub(super) fn list_buckets(
+        &self,
+        batch: &CommandBatch<'_, '_>,
+        from: u64,
+        limit: usize,
+    ) -> Vec<KeyValue> {
+        if self.stored_head.as_ref().is_none_or(|head| head.oldest_ms.is_none()) {
+            return Vec::new();
+        }
+        batch.stored_range(
+            &bucket_key(&self.user, from)[..]..=&bucket_key(&self.user, u64::MAX),
+            limit,
+        )
+    }
+
+    /// Returns a stored bucket, with this command's changes.
+    pub(super) fn open_bucket(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        row: &KeyValue,
+    ) -> Result<&mut OpenBucket, ApplyError> {
+        Ok(match self.buckets.entry(key_to_bound(&row.key)) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(place) => {
+                let events = open_bucket(batch.cipher, &self.key, &row.key, &row.value)?;
+                place.insert(OpenBucket { events, is_changed: false })
+            }
+        })
+    }
+
+    fn find_bucket(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        id: &EventId,
+    ) -> Result<&mut OpenBucket, ApplyError> {
+        match self.list_buckets(batch, hash_to_bound(&hash_event_id(&self.key, id)), 1).first() {
+            Some(row) => self.open_bucket(batch, row),
+            None => Ok(self.buckets.entry(u64::MAX).or_default()),
+        }
+    }
+
+    /// Returns the events in buckets that `is_wanted` accepts. It reads all of them.
+    pub(super) fn select_events(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        is_wanted: impl Fn(&UserEvent) -> bool,
+    ) -> Result<Vec<UserEvent>, ApplyError> {
+        let mut found = Vec::new();
+        for row in self.list_buckets(batch, 0, usize::MAX) {
+            if !self.buckets.contains_key(&key_to_bound(&row.key)) {
+                found.extend(
+                    open_bucket(batch.cipher, &self.key, &row.key, &row.value)?
+                        .into_iter()
+                        .filter(&is_wanted),
+                );
+            }
+        }
+        found.extend(
+            self.buckets.values().flat_map(|open| &open.events).filter(|it| is_wanted(it)).cloned(),
+        );
+        Ok(found)
+    }
+
+    pub(super) fn has_event(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        id: &EventId,
+    ) -> Result<bool, ApplyError> {
+        if self.has_event_rows() && batch.contains_key(&event_row_key(&self.user, &self.key, id)) {
+            return Ok(true);
+        }
+        Ok(self.head.is_some()
+            && self.find_bucket(batch, id)?.events.iter().any(|event| event.id == *id))
+    }
+
+    /// Stores a new event. The user counts once for an item, whatever the user did with it and how often.
+    pub(super) fn add_event(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        event: &UserEvent,
+        counted_at: Option<UnixMillis>,
+    ) -> Result<(), ApplyError> {
+        let is_counted_by_row = |writer: &Self| {
+            writer.has_event_rows() && batch.contains_key(&event_rows::item_user_key(writer, event))
+        };
+        let counted_at = counted_at.filter(|_| event.is_positive() && !is_counted_by_row(self));
+        let Some(head) = &mut self.head else {
+            return event_rows::put_event(batch, self, event, counted_at);
+        };
+        if let Some(day) = counted_at.and_then(day_of) {
+            head.counted_days.entry(event.item.to_string()).or_insert(day);
+        }
+        head.oldest_ms = head.oldest_ms.into_iter().chain([event.at.0]).min();
+        if head.expired_upto.is_some() {
+            head.expired_oldest_ms = head.expired_oldest_ms.into_iter().chain([event.at.0]).min();
+        }
+        let bucket = self.find_bucket(batch, &event.id)?;
+        bucket.events.push(event.clone());
+        bucket.is_changed = true;
+        Ok(())
+    }
+
+    /// Replaces the event in a bucket that has the same id and time.
+    pub(super) fn replace_event(
+        &mut self,
+        batch: &CommandBatch<'_, '_>,
+        event: UserEvent,
+    ) -> Result<(), ApplyError> {
+        let bucket = self.find_bucket(batch, &event.id)?;
+        bucket.events.retain(|stored| stored.id != event.id);
+        bucket.events.push(event);
+        bucket.is_changed = true;
+        Ok(())
+    }
+
+    /// Writes the head and the buckets that have changed, and makes the counters follow the head.
+    pub(super) fn finish(mut self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
+        let Some(mut head) = self.head.take() else { return Ok(()) };
+        for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
+            batch.delete(bucket_key(&self.user, *bound));
+            for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {
+                if !row.kinds.is_empty() {
+                    batch.put_sealed(&self.key, bucket_key(&self.user, bound), &row)?;
+                }
+            }
+        }
+        head.drop_unlisted_counts();
+        if batch.log_version() >= LogVersion::THIRTEENTH {
+            let events = self.buckets.values().flat_map(|bucket| &bucket.events);
+            let events = events.map(|event| (event.item.as_str(), event.at.0));
+            head.date_each_older_item(self.stored_head.as_ref(), events);
+        } else {
+            head.date_older_items(self.stored_head.as_ref());
+        }
+        if Some(&head) == self.stored_head.as_ref() {
+            return Ok(());
+        }
+        self.update_counters(batch, &head.counted_days)?;
+        let at = self.row_key(UsersRowKind::Key);
+        let head = Some(batch.seal(&self.key, &at, &head.to_row())?);
+        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head })
+    }
+
+    /// Changes the counters from those of the stored head to `after`.
+    pub(super) fn update_counters(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        after: &BTreeMap<String, u32>,
+    ) -> Result<(), ApplyError> {
+        let before = self.stored_head.as_ref().map(|head| &head.counted_days);
+        for (item, day) in
+            before.into_iter().flatten().filter(|(item, day)| after.get(*item) != Some(day))
+        {
+            uncount_user(batch, item, *day)?;
+        }
+        for (item, day) in
+            after.iter().filter(|(item, day)| before.and_then(|it| it.get(*item)) != Some(day))
+        {
+            count_user(
+                batch,
+                counter_key(item),
+                &CountedUser::Linked,
+                1.0,
+                UnixMillis(i64::from(*day) * DAY_MS),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Deletes all rows of a user.
+pub(super) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
+    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
+        batch.delete_prefix(&kind.user_row_key(user));
+    }
+}

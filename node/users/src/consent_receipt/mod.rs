@@ -1,0 +1,326 @@
+//! Consent receipts: a user's choices, signed by the home domain and carried by the app. Other domains use them while
+//! home is unreachable.
+//!
+//! A receipt may grant for [`limits::RECEIPT_LIFE_MS`]. Its restrictions never expire. An old receipt still refuses
+//! and still blocks items, but grants nothing. So an app that sends an old one can only get less.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
+use bailiwick_core::limits;
+use bailiwick_core::policy::{
+    AgeBand, ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
+};
+use bailiwick_proto::store::{ReceiptBody, SignedReceipt};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use prost::Message as _;
+use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
+
+use crate::crypto::{SealError, SecretKey, UserDigest};
+use crate::{BlockedItem, ConsentState};
+
+/// The newest receipt format that this build writes and reads.
+const FORMAT: u32 = 1;
+/// The most bytes that a receipt's text may have. They fit into a header.
+pub const RECEIPT_BYTES_MAX: usize = 8 << 10;
+/// The most bytes that a body may have. With signature and base64, the text then stays below [`RECEIPT_BYTES_MAX`].
+const BODY_BYTES_MAX: usize = 6000;
+/// The number of characters after which an audience is cut.
+const AUDIENCE_CHARS_MAX: usize = 256;
+/// Separates the signatures of receipts from any other use of the key.
+const SIGNATURE_CONTEXT: &[u8] = b"bailiwick receipt v1\0";
+
+/// The reason why a receipt is not accepted at all.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ReceiptError {
+    /// The text is too long for a receipt.
+    #[error("the receipt has {found} bytes, at most {RECEIPT_BYTES_MAX} are allowed")]
+    TooLong {
+        /// Bytes found.
+        found: usize,
+    },
+    /// The text is not a receipt.
+    #[error("the receipt is not well-formed")]
+    Malformed,
+    /// A newer build wrote the receipt.
+    #[error("the receipt has format {found}, this version reads up to {FORMAT}")]
+    NewerFormat {
+        /// The format found.
+        found: u32,
+    },
+    /// This node does not know the key of the domain that signed the receipt.
+    #[error("the receipt is signed by {domain}, whose key is not known here")]
+    UnknownDomain {
+        /// The domain.
+        domain: DomainId,
+    },
+    /// The signature is not the domain's.
+    #[error("the receipt's signature is not valid")]
+    InvalidSignature,
+    /// The domain that signed the receipt is not the user's home.
+    #[error("the receipt was signed in {found}, the user's home is {home}")]
+    WrongHome {
+        /// The user's home.
+        home: DomainId,
+        /// The domain that signed it.
+        found: DomainId,
+    },
+    /// The receipt belongs to another user.
+    #[error("the receipt belongs to another user")]
+    WrongUser,
+    /// The receipt was issued for another app.
+    #[error("the receipt is for another audience")]
+    WrongAudience,
+    /// A value that this version does not know.
+    #[error("the receipt is not understood: {0}")]
+    UnknownValue(#[from] ParseEnumError),
+    /// An id that is not valid.
+    #[error("the receipt is not understood: {0}")]
+    InvalidId(#[from] IdError),
+}
+
+impl ReceiptError {
+    /// Returns the error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::WrongUser | Self::WrongAudience | Self::WrongHome { .. } => ErrorKind::Refused,
+            _ => ErrorKind::Invalid,
+        }
+    }
+}
+
+/// Signs the receipts of a domain's users.
+#[derive(Debug)]
+pub struct ReceiptSigner {
+    domain: DomainId,
+    key_pair: Ed25519KeyPair,
+}
+
+impl ReceiptSigner {
+    /// Creates the signer of a domain from the seed in its keys directory.
+    ///
+    /// # Errors
+    /// [`SealError::PrimitiveFailed`] when the seed does not make a key.
+    pub fn new(domain: DomainId, seed: &SecretKey) -> Result<Self, SealError> {
+        let pair = Ed25519KeyPair::from_seed_unchecked(seed.expose_secret());
+        let pair = pair.map_err(|_| SealError::PrimitiveFailed { what: "take a signing key" })?;
+        Ok(Self { domain, key_pair: pair })
+    }
+
+    /// Signs the receipt or the report of an erasure as a JWS (RFC 7515). Its claims are `iss`, `iat` and `erasure`.
+    #[must_use]
+    pub fn sign_erasure(&self, erasure: &impl serde::Serialize, now: UnixMillis) -> Option<String> {
+        let claims = serde_json::json!({"iss": self.domain.as_str(), "iat": now.0 / 1000, "erasure": serde_json::to_value(erasure).ok()?});
+        let header = r#"{"alg":"EdDSA","typ":"erasure+jwt"}"#.to_owned();
+        let input = [header, claims.to_string()].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+        Some(format!("{input}.{}", URL_SAFE_NO_PAD.encode(self.key_pair.sign(input.as_bytes()))))
+    }
+
+    /// Signs a user's choices, and a child's age, for one audience. `blocked` must come newest first. If not all fit, the oldest are left
+    /// out: from about 50 long ids or 800 short ones on.
+    #[must_use]
+    pub fn sign_receipt(
+        &self,
+        (state, child_age): (&ConsentState, Option<AgeBand>),
+        blocked: &[BlockedItem],
+        user_digest: &UserDigest,
+        audience: &str,
+        now: UnixMillis,
+    ) -> String {
+        let mut body = ReceiptBody {
+            format: FORMAT,
+            domain: self.domain.as_str().to_owned(),
+            person: user_digest.as_bytes().to_vec(),
+            audience: cut_audience(audience).to_owned(),
+            consent: state.consent.as_str().to_owned(),
+            sensitive: state.sensitive.as_str().to_owned(),
+            toggle: state.toggle.as_str().to_owned(),
+            blocked: Vec::new(),
+            revision: state.revision,
+            issued_ms: now.0,
+            child_age_band: child_age.map(|age| age.to_string()),
+        };
+        body.blocked =
+            take_fitting_items(blocked, BODY_BYTES_MAX.saturating_sub(body.encoded_len()));
+        let body = body.encode_to_vec();
+        let signature = self.key_pair.sign(&signature_input(&body)).as_ref().to_vec();
+        URL_SAFE_NO_PAD.encode(SignedReceipt { format: FORMAT, body, signature }.encode_to_vec())
+    }
+}
+
+/// Returns as many blocked items as fit into `room` bytes. Each item also needs 3 bytes for its tag and length.
+fn take_fitting_items(blocked: &[BlockedItem], room: usize) -> Vec<String> {
+    let mut left = room;
+    let fits = |block: &&BlockedItem| {
+        let bytes = block.item.as_str().len() + 3;
+        left.checked_sub(bytes).inspect(|rest| left = *rest).is_some()
+    };
+    blocked.iter().take_while(fits).map(|block| block.item.as_str().to_owned()).collect()
+}
+
+/// Returns the part of an audience that a receipt names.
+fn cut_audience(audience: &str) -> &str {
+    let end = audience.char_indices().nth(AUDIENCE_CHARS_MAX).map(|(at, _)| at);
+    end.and_then(|end| audience.get(..end)).unwrap_or(audience)
+}
+
+fn signature_input(body: &[u8]) -> Vec<u8> {
+    [SIGNATURE_CONTEXT, body].concat()
+}
+
+/// The user and the app that a receipt must name. The user's token proved both.
+#[derive(Debug, Clone, Copy)]
+pub struct ExpectedSubject<'a> {
+    /// The digest of the user's identity.
+    pub user_digest: &'a UserDigest,
+    /// The domain of the user's home jurisdiction. No other domain may sign for the user.
+    pub home: &'a DomainId,
+    /// The token's audience.
+    pub audience: &'a str,
+}
+
+/// Whether a receipt is recent enough to grant anything.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReceiptFreshness {
+    /// The receipt may grant.
+    Fresh,
+    /// The receipt is too old, or from the future. Only its restrictions count.
+    Untimely,
+}
+
+/// The claims that a valid receipt proves.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReceiptClaims {
+    /// The domain that signed it.
+    pub domain: DomainId,
+    /// Whether the receipt may grant.
+    pub freshness: ReceiptFreshness,
+    /// The consent. An untimely receipt keeps only `refused` and `withdrawn`; all else becomes `none`.
+    pub consent: Consent,
+    /// The choice about sensitive attributes. An untimely receipt keeps only `no`; all else becomes `unset`.
+    pub sensitive: SensitiveConsent,
+    /// The personalization switch. An untimely receipt keeps only `off`; all else becomes `unset`.
+    pub toggle: PersonalizationToggle,
+    /// The age that home has stored, if it is a child's.
+    pub child_age: Option<AgeBand>,
+    /// The items that the user has blocked, newest first.
+    pub blocked_items: Vec<ItemId>,
+    /// The log index of the last change of consent.
+    pub revision: u64,
+    /// The time at which the receipt was issued.
+    pub issued_at: UnixMillis,
+}
+
+impl ReceiptClaims {
+    /// Keeps only the restrictions, which need no date. Any other choice becomes that of a user who never chose.
+    fn into_restrictions(self) -> Self {
+        Self {
+            freshness: ReceiptFreshness::Untimely,
+            consent: match self.consent {
+                Consent::Refused | Consent::Withdrawn => self.consent,
+                Consent::None | Consent::Granted | Consent::Parental => Consent::None,
+            },
+            sensitive: match self.sensitive {
+                SensitiveConsent::No => SensitiveConsent::No,
+                _ => SensitiveConsent::Unset,
+            },
+            toggle: match self.toggle {
+                PersonalizationToggle::Off => PersonalizationToggle::Off,
+                PersonalizationToggle::On | PersonalizationToggle::Unset => {
+                    PersonalizationToggle::Unset
+                }
+            },
+            ..self
+        }
+    }
+}
+
+/// The public keys of the domains, by which receipts are verified.
+#[derive(Debug, Clone, Default)]
+pub struct ReceiptKeys(BTreeMap<DomainId, [u8; 32]>);
+
+impl ReceiptKeys {
+    /// Takes one key per domain.
+    #[must_use]
+    pub fn new(keys: BTreeMap<DomainId, [u8; 32]>) -> Self {
+        Self(keys)
+    }
+
+    /// Verifies a receipt, and returns the claims that it proves at `now`.
+    ///
+    /// # Errors
+    /// [`ReceiptError`] when the receipt proves nothing. It may be forged, not understood, or belong to another user,
+    /// app or domain. A receipt that is only too old is no error.
+    pub fn verify(
+        &self,
+        text: &str,
+        expected: &ExpectedSubject<'_>,
+        now: UnixMillis,
+    ) -> Result<ReceiptClaims, ReceiptError> {
+        let body = self.verify_signature(text)?;
+        let claims = parse_claims(&body)?;
+        if claims.domain != *expected.home {
+            return Err(ReceiptError::WrongHome {
+                home: expected.home.clone(),
+                found: claims.domain,
+            });
+        }
+        if body.person != expected.user_digest.as_bytes() {
+            return Err(ReceiptError::WrongUser);
+        }
+        if body.audience != cut_audience(expected.audience) {
+            return Err(ReceiptError::WrongAudience);
+        }
+        let age_ms = now.0.saturating_sub(body.issued_ms);
+        let timely = (-limits::CLOCK_SKEW_MS_MAX..=limits::RECEIPT_LIFE_MS).contains(&age_ms);
+        Ok(if timely { claims } else { claims.into_restrictions() })
+    }
+
+    /// Returns the body of a receipt whose signature is valid.
+    pub(crate) fn verify_signature(&self, text: &str) -> Result<ReceiptBody, ReceiptError> {
+        if text.len() > RECEIPT_BYTES_MAX {
+            return Err(ReceiptError::TooLong { found: text.len() });
+        }
+        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| ReceiptError::Malformed)?;
+        let receipt =
+            SignedReceipt::decode(bytes.as_slice()).map_err(|_| ReceiptError::Malformed)?;
+        check_format(receipt.format)?;
+        let body = ReceiptBody::decode(receipt.body.as_slice());
+        let body = body.map_err(|_| ReceiptError::Malformed)?;
+        let domain = DomainId::new(body.domain.as_str())?;
+        let key = self.0.get(&domain).ok_or(ReceiptError::UnknownDomain { domain })?;
+        UnparsedPublicKey::new(&ED25519, key)
+            .verify(&signature_input(&receipt.body), &receipt.signature)
+            .map_err(|_| ReceiptError::InvalidSignature)?;
+        check_format(body.format)?;
+        Ok(body)
+    }
+}
+
+fn check_format(found: u32) -> Result<(), ReceiptError> {
+    match found {
+        0 => Err(ReceiptError::Malformed),
+        found if found > FORMAT => Err(ReceiptError::NewerFormat { found }),
+        _ => Ok(()),
+    }
+}
+
+pub(crate) fn parse_claims(body: &ReceiptBody) -> Result<ReceiptClaims, ReceiptError> {
+    Ok(ReceiptClaims {
+        domain: DomainId::new(body.domain.as_str())?,
+        freshness: ReceiptFreshness::Fresh,
+        consent: body.consent.parse()?,
+        sensitive: body.sensitive.parse()?,
+        toggle: body.toggle.parse()?,
+        child_age: body.child_age_band.as_deref().map(str::parse).transpose()?,
+        blocked_items: body.blocked.iter().map(ItemId::new).collect::<Result<_, _>>()?,
+        revision: body.revision,
+        issued_at: UnixMillis(body.issued_ms),
+    })
+}

@@ -1,0 +1,192 @@
+//! The domain's secret. It decides under which keys the users' rows stand, and into which slots users fall.
+
+use std::fmt;
+
+use bailiwick_core::ids::{Issuer, Subject, UnixMillis, UserSlot};
+use ring::digest::{SHA256, digest};
+
+use super::data_key::DataKey;
+use super::secret::{SecretKey, length_prefix};
+
+/// The only tenant of today. It is part of every key, so that a second one needs no migration.
+pub const DEFAULT_TENANT: u32 = 0;
+
+/// The key of a user's rows. It is a keyed hash, which reveals nothing without the domain's secret.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct UserKey([u8; 32]);
+
+impl UserKey {
+    /// Takes bytes that [`DomainSecret::user_key`] made, as a row or command carries them.
+    #[must_use]
+    pub fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(bytes)
+    }
+
+    /// The bytes.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8; 32] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for UserKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("UserKey([redacted])")
+    }
+}
+
+/// The digest that stands for a user in a receipt: SHA-256 of tenant, issuer and subject.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct UserDigest([u8; 32]);
+
+impl UserDigest {
+    /// Computes the digest of a user.
+    #[must_use]
+    pub fn from_identity(tenant: u32, issuer: &Issuer, subject: &Subject) -> Self {
+        let mut text = Vec::new();
+        for part in identity_parts(&tenant.to_be_bytes(), issuer, subject) {
+            text.extend(length_prefix(part));
+            text.extend_from_slice(part);
+        }
+        let mut out = [0; 32];
+        for (to, from) in out.iter_mut().zip(digest(&SHA256, &text).as_ref()) {
+            *to = *from;
+        }
+        Self(out)
+    }
+
+    /// The bytes.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8; 32] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for UserDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("UserDigest([redacted])")
+    }
+}
+
+fn identity_parts<'a>(
+    tenant: &'a [u8; 4],
+    issuer: &'a Issuer,
+    subject: &'a Subject,
+) -> [&'a [u8]; 3] {
+    [tenant, issuer.as_str().as_bytes(), subject.as_str().as_bytes()]
+}
+
+/// The secret of a domain (`row.key`). The domain's nodes and routers hold it, and it never leaves the domain.
+#[derive(Debug, Clone)]
+pub struct DomainSecret {
+    row_key: SecretKey,
+    slot_key: SecretKey,
+    revision_key: SecretKey,
+    erasure_key: SecretKey,
+    backup_key: DataKey,
+    name_key: DataKey,
+    order_key: SecretKey,
+}
+
+impl DomainSecret {
+    /// Derives one key for each purpose.
+    #[must_use]
+    pub fn new(secret: &SecretKey) -> Self {
+        Self {
+            row_key: secret.derive_key("row keys"),
+            slot_key: secret.derive_key("slots"),
+            revision_key: secret.derive_key("revisions"),
+            erasure_key: secret.derive_key("erasure receipts"),
+            backup_key: DataKey::from_secret(secret.derive_key("backups")),
+            name_key: DataKey::from_secret(secret.derive_key("names")),
+            order_key: secret.derive_key("orders"),
+        }
+    }
+
+    /// Returns the key of a user's rows: HMAC-SHA256 over tenant, issuer and subject, each with its length.
+    #[must_use]
+    pub fn user_key(&self, tenant: u32, issuer: &Issuer, subject: &Subject) -> UserKey {
+        UserKey(self.row_key.compute_mac(&identity_parts(&tenant.to_be_bytes(), issuer, subject)))
+    }
+
+    /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
+    /// keys.
+    #[must_use]
+    pub fn slot_of(&self, user_key: &UserKey) -> UserSlot {
+        UserSlot::from_hash(&self.slot_key.compute_mac(&[&user_key.0]))
+    }
+
+    /// Returns the id of the receipt for an erasure request. All nodes of the domain compute the same id, so a
+    /// repeated request counts once. Without the domain's secret, the id can't be guessed.
+    #[must_use]
+    pub fn erasure_receipt_id(&self, user_key: &UserKey, asked: UnixMillis) -> [u8; 16] {
+        let mac = self.erasure_key.compute_mac(&[&user_key.0, &asked.0.to_be_bytes()]);
+        mac.first_chunk().copied().unwrap_or_default()
+    }
+
+    /// Returns the mark of an order's line: the `repeat`th one with this item, from 0.
+    pub fn order_line(&self, order: &str, item: &str, repeat: u32) -> [u8; 16] {
+        self.order_key.compute_mac_128(&[
+            order.as_bytes(),
+            &[0],
+            item.as_bytes(),
+            &[0],
+            &repeat.to_be_bytes(),
+        ])
+    }
+
+    /// Returns the id of a case about a user. The same `parts` give the same id, so a repeated request counts once.
+    #[must_use]
+    pub fn case_id(&self, user_key: &UserKey, parts: &[&[u8]]) -> [u8; 16] {
+        self.erasure_key.compute_mac_128(&[&[b"case", &user_key.0[..]], parts].concat())
+    }
+
+    /// Returns the key that seals the domain's backups.
+    pub fn backup_key(&self) -> &DataKey {
+        &self.backup_key
+    }
+
+    /// Returns the key that seals the ids of merged users.
+    pub fn name_key(&self) -> &DataKey {
+        &self.name_key
+    }
+
+    /// Returns the key that authenticates revisions of this domain's groups.
+    pub fn revision_key(&self) -> &SecretKey {
+        &self.revision_key
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn key(secret: u8, tenant: u32, issuer: &str, subject: &str) -> UserKey {
+        let secret = DomainSecret::new(&SecretKey::new([secret; 32]));
+        secret.user_key(tenant, &issuer.parse().unwrap(), &subject.parse().unwrap())
+    }
+
+    #[test]
+    fn every_part_of_a_person_counts_and_none_flows_into_the_next() {
+        let keys = BTreeSet::from([
+            key(1, 0, "issuer", "alice"),
+            key(1, 0, "issuera", "lice"),
+            key(1, 1, "issuer", "alice"),
+            key(1, 0, "other", "alice"),
+            key(2, 0, "issuer", "alice"),
+        ]);
+        assert_eq!(keys.len(), 5);
+        assert_eq!(key(1, 0, "issuer", "alice"), key(1, 0, "issuer", "alice"));
+    }
+
+    #[test]
+    fn people_spread_over_slots() {
+        let secret = DomainSecret::new(&SecretKey::new([1; 32]));
+        let slots: BTreeSet<_> =
+            (0..1000).map(|n| secret.slot_of(&key(1, 0, "issuer", &format!("p{n}")))).collect();
+        // 1000 draws from 4096 slots hit 4096 * (1 - e^(-1000/4096)), about 887, different ones.
+        assert!((840..=930).contains(&slots.len()), "{}", slots.len());
+    }
+}

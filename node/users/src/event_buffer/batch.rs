@@ -1,0 +1,111 @@
+//! A batch of buffered events, and its file.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::store::{BufferedBody, BufferedEvents};
+use prost::Message as _;
+use ring::rand::SystemRandom;
+
+use super::error::BufferError;
+use crate::crypto::{DataKey, SealError, UserKey};
+use crate::{RowCipher, StoredRequestFacts, UserEvent, check_events};
+
+/// The version of the buffer's files.
+const FORMAT: u32 = 1;
+/// Bytes of the checksum at a file's end.
+const CHECKSUM_BYTES: usize = 4;
+
+/// Events that wait for their group, with everything that is needed to decide again and to store them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BufferedBatch {
+    /// The user whose events they are.
+    pub user_key: UserKey,
+    /// The time at which this node received them.
+    pub received_at: UnixMillis,
+    /// The time at which they were sent, by the edge's clock. If that is unknown, the time at which they were
+    /// received.
+    pub asked_at: UnixMillis,
+    /// The time by which their token was issued, if it says so.
+    pub issued_by: Option<UnixMillis>,
+    /// The facts that the decision was based on.
+    pub request_facts: StoredRequestFacts,
+    /// The events.
+    pub events: Vec<UserEvent>,
+}
+
+/// Encodes the file of a batch, sealed under a new key of its own. The user's stored key would have to be read from
+/// the group, which can't be asked now.
+pub(super) fn encode_batch(
+    cipher: &RowCipher,
+    batch: &BufferedBatch,
+) -> Result<Vec<u8>, BufferError> {
+    check_events(&batch.events)?;
+    let entropy = SystemRandom::new();
+    let key = DataKey::generate(&entropy)?;
+    let body = BufferedBody {
+        events: batch.events.iter().map(UserEvent::to_row).collect(),
+        facts: Some(batch.request_facts.to_proto()),
+        asked_ms: batch.asked_at.0,
+        issued_ms: batch.issued_by.map(|at| at.0),
+        orders: (0..)
+            .zip(&batch.events)
+            .filter_map(|(place, event)| Some((place, event.order.as_ref()?.as_str().to_owned())))
+            .collect(),
+    };
+    let context = cipher.buffer_context(&batch.user_key);
+    let file = BufferedEvents {
+        format: FORMAT,
+        received_ms: batch.received_at.0,
+        group: cipher.group().to_string(),
+        row_key: batch.user_key.as_bytes().to_vec(),
+        key: Some(cipher.wrap_data_key(&batch.user_key, &key)?),
+        body: Some(key.seal_body(&entropy, &context, &body.encode_to_vec())?),
+    };
+    let mut bytes = file.encode_to_vec();
+    bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
+    Ok(bytes)
+}
+
+/// Reads the part of a file that is not encrypted.
+pub(crate) fn decode_file(bytes: &[u8]) -> Result<BufferedEvents, BufferError> {
+    let at = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(BufferError::Torn)?;
+    let (body, checksum) = bytes.split_at(at);
+    if crc32fast::hash(body).to_be_bytes() != checksum {
+        return Err(BufferError::Torn);
+    }
+    let file = BufferedEvents::decode(body).map_err(|_| BufferError::Torn)?;
+    match file.format {
+        0 => Err(BufferError::Torn),
+        found if found > FORMAT => {
+            Err(SealError::NewerFormat { what: "a buffered batch", found, known: FORMAT }.into())
+        }
+        _ => Ok(file),
+    }
+}
+
+/// Decrypts the content of a file.
+pub(super) fn unseal_batch(
+    cipher: &RowCipher,
+    file: &BufferedEvents,
+) -> Result<BufferedBatch, BufferError> {
+    let row_key: [u8; 32] = file.row_key.as_slice().try_into().map_err(|_| BufferError::Torn)?;
+    let user_key = UserKey::from_bytes(row_key);
+    let wrapped = file.key.as_ref().ok_or(BufferError::Torn)?;
+    let sealed = file.body.as_ref().ok_or(BufferError::Torn)?;
+    let key = cipher.unwrap_data_key(&user_key, wrapped)?;
+    let plain = key.open_body(&cipher.buffer_context(&user_key), sealed)?;
+    let body = BufferedBody::decode(plain.as_slice()).map_err(|_| BufferError::Torn)?;
+    let read_event = |(place, row)| {
+        let order = body.orders.get(&place).and_then(|order| order.parse().ok());
+        UserEvent::from_row(row).map(|event| UserEvent { order, ..event })
+    };
+    Ok(BufferedBatch {
+        user_key,
+        received_at: UnixMillis(file.received_ms),
+        asked_at: UnixMillis(if body.asked_ms == 0 { file.received_ms } else { body.asked_ms }),
+        issued_by: body.issued_ms.map(UnixMillis),
+        request_facts: StoredRequestFacts::from_proto::<BufferError>(
+            &body.facts.unwrap_or_default(),
+        )?,
+        events: (0..).zip(&body.events).map(read_event).collect::<Result<_, _>>()?,
+    })
+}

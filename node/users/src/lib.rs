@@ -1,0 +1,56 @@
+//! A node's users: the state machine of a users group (`users-<domain>-<n>`), the functions that read its rows, and
+//! the other personal data of a node. The crate knows neither the catalog nor other nodes.
+//!
+//! ```text
+//! service ─ CommandBuilder ──> sealed command ──> log ──> UsersMachine ──> sealed rows ──> read::read_user
+//!                                                        └──> ItemPopularity (in memory)
+//! ```
+//! INVARIANT: no command, key or value holds a user's subject, event id or item in plain text. Counters name
+//! items, because they count users and name none.
+
+mod answers;
+pub(crate) mod commands;
+pub mod consent_receipt;
+pub mod crypto;
+pub mod decision_log;
+pub mod event_buffer;
+mod failures;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
+mod last_word;
+mod machine;
+mod popular;
+pub mod read;
+pub mod revision;
+mod rows;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+pub mod training;
+
+pub use answers::{AnswerMeaning, UserAnswer};
+pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
+pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, UserErasure};
+pub use commands::checks::check_command;
+pub use commands::links::GUESTS_MAX;
+pub use commands::orders::BuyerCensus;
+pub use commands::restored_part::AppliedPart;
+pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
+pub use machine::UsersMachine;
+pub use popular::{ItemPopularity, release_popular_items};
+pub use popular::{append_rough_items, release_shared_counts, share_counts};
+pub use read::{
+    BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
+    UserRecord,
+};
+pub use rows::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+pub use rows::counters::CountingPolicy;
+pub use rows::event::{EventKind, UserEvent, check_events};
+pub use rows::facts::StoredRequestFacts;
+pub use rows::head::RetentionLimits;
+pub use rows::outcome::{CommandOutcome, CommandRefusal};
+pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
+pub use rows::schema;
+pub use rows::tally::StoredTally;
+pub use rows::tally::{census_to_row, label_to_cells, label_to_revenue_cells};

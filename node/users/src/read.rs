@@ -1,0 +1,490 @@
+//! Functions that read a user's rows of one group. Their results are pinned to the domain.
+
+mod cases;
+mod counts;
+mod domain_order;
+mod erasures;
+mod event_pages;
+mod log_heads;
+mod merged;
+mod orders;
+mod row_reader;
+mod scan;
+mod tallies;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
+use bailiwick_core::pinned::Pinned;
+use bailiwick_core::policy::ParseEnumError;
+use bailiwick_proto::store::{
+    self, BlocksRow, FactsRow, InterestsRow, KeyRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow,
+    UserRole, WrappedKey,
+};
+use bailiwick_proto::validate::EventKindSet;
+use bailiwick_raft::store::StoreError;
+use bytes::Bytes;
+
+pub use self::cases::{StoredCase, read_cases, read_complaints};
+pub use self::counts::{GroupCount, GroupCounts, read_counts};
+pub use self::domain_order::{read_home_learning, read_statements};
+pub use self::erasures::{
+    ErasureCounts, ErasureProgress, are_marks_expired, count_erased_since, list_erasures,
+    read_erasure, read_last_erasure, read_refused_index, weigh_departure,
+};
+pub use self::event_pages::{EventPage, EventReader, TimePosition};
+pub use self::log_heads::read_log_heads;
+pub use self::merged::{MergedUsers, list_merged_users, read_merged_users};
+pub use self::orders::read_line_states;
+pub use self::row_reader::RowReader;
+pub use self::row_reader::{copy_rows, prefix_to_end};
+pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
+pub use self::tallies::{read_census, read_revenue, read_tallies};
+use super::KnownUser;
+use super::rows::consent::{ConsentState, DeclaredInterests};
+use super::rows::event::EventKind;
+use super::rows::facts::StoredRequestFacts;
+use super::rows::head::UserHead;
+use super::rows::outcome::CommandRefusal;
+use super::rows::row_cipher::{RowCipher, decode_row};
+use super::rows::schema::{UsersRowKind, VersionedRow};
+use super::rows::tombstone::{ErasureRecord, find_departure, tombstone_key};
+use crate::crypto::{DataKey, SealError, UserKey};
+
+/// The number of rows read at once.
+const ROWS_PER_PAGE: usize = 1024;
+
+/// The error for user rows that could not be read. A failed read is never taken for missing data.
+#[derive(Debug, thiserror::Error)]
+pub enum UserReadError {
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// A row could not be opened.
+    #[error(transparent)]
+    Seal(#[from] SealError),
+    /// A row holds a value that this version doesn't know.
+    #[error("a stored choice is not understood: {0}")]
+    UnknownValue(#[from] ParseEnumError),
+    /// A row holds a name that is not valid.
+    #[error("a stored name is not valid: {0}")]
+    InvalidId(#[from] IdError),
+    /// A stored event is not valid.
+    #[error("a stored event is not understood: {0}")]
+    InvalidEvent(#[from] CommandRefusal),
+}
+
+impl UserReadError {
+    /// Returns the error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Store(error) => error.kind(),
+            Self::Seal(error) => error.kind(),
+            Self::UnknownValue(_) | Self::InvalidId(_) | Self::InvalidEvent(_) => ErrorKind::Broken,
+        }
+    }
+}
+
+/// An entry of a profile.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ProfileEntry {
+    /// The item.
+    pub item: ItemId,
+    /// The strength of the user's opinion, -1 to 1.
+    pub weight: f32,
+    /// The time of the interaction.
+    pub at: UnixMillis,
+    /// The kind of event it came from.
+    pub kind: String,
+    /// The kinds of the item's other events.
+    pub other_kinds: EventKindSet,
+    /// The time of the last purchase, if there is one.
+    pub bought_at: Option<UnixMillis>,
+    /// Whether the user bought the item at two times.
+    pub is_bought_again: bool,
+}
+
+/// The profile used for recommendations, newest entries first.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct UserProfile {
+    /// Explicit opinions: rate, like, dislike, follow, block.
+    pub explicit: Vec<ProfileEntry>,
+    /// Observed behavior: view, play, purchase.
+    pub behavior: Vec<ProfileEntry>,
+    /// Items whose entries were pushed out of both lists by newer ones.
+    pub older_items: Vec<ItemId>,
+    /// Items whose creators the user follows. One may stand twice.
+    pub follows: Vec<ItemId>,
+}
+
+/// An item that must never be shown to the user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlockedItem {
+    /// The item.
+    pub item: ItemId,
+    /// The time since which the item is blocked.
+    pub at: UnixMillis,
+}
+
+/// The stored data of a user, without the events. It is pinned, so logs can't show it.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct UserRecord {
+    /// Consent and switches.
+    pub consent: ConsentState,
+    /// The facts that the app last sent.
+    pub facts: Option<StoredRequestFacts>,
+    /// Declared interests.
+    pub interests: DeclaredInterests,
+    /// The profile used for recommendations.
+    pub profile: UserProfile,
+    /// Domains that hold a visitor's slice.
+    pub slices: Vec<DomainId>,
+    /// The domain to which the user moves, or has moved.
+    pub new_home: Option<DomainId>,
+    /// Items that must never be shown, newest first.
+    pub blocked_items: Vec<BlockedItem>,
+    /// The user's part in merges.
+    pub role: UserRole,
+}
+
+/// The data that training reads of a user. It is pinned.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TrainingProfile {
+    /// Consent and switches.
+    pub consent: ConsentState,
+    /// The facts that the app last sent about the user.
+    pub facts: StoredRequestFacts,
+    /// The user's opinions and behavior.
+    pub profile: UserProfile,
+    /// The user's part in merges.
+    pub role: UserRole,
+    /// The time at which the user's rows were made; 0 if an earlier release made them.
+    pub created_at: UnixMillis,
+}
+
+/// Reads the data of a user for training. Returns `None` if the user is unknown, or if no app has sent the
+/// facts that decide about training.
+///
+/// # Errors
+/// [`UserReadError`]. A failed read is not taken for missing data.
+pub fn read_training_profile(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
+    UserRows::open(reader, cipher, user)?.map_or(Ok(None), UserRows::into_training_profile)
+}
+
+/// The names of a user in the decision log.
+pub struct DecisionSubjects {
+    /// The name in new records. It is made with the user's data key, if there is one, so an erasure unlinks them.
+    pub current: [u8; 8],
+    /// The name in the records from before anything was stored.
+    pub unstored: [u8; 8],
+}
+
+/// Derives the names of a user in the decision log.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_decision_subjects(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<DecisionSubjects, UserReadError> {
+    let shorten = |hash: &[u8]| hash.first_chunk().copied().unwrap_or_default();
+    let key = read_wrapped_key(reader, user)?
+        .map(|wrapped| cipher.unwrap_data_key(user, &wrapped))
+        .transpose()?;
+    let unstored = shorten(user.as_bytes());
+    Ok(DecisionSubjects {
+        current: key.map_or(unstored, |key| shorten(&key.keyed_hash("decisions", &[]))),
+        unstored,
+    })
+}
+
+/// Reads the time at which the user's rows were last erased, by the leader's clock.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_unlinked_at(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<UnixMillis>, UserReadError> {
+    Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.erased_ms)))
+}
+
+/// Reads the user's choices, facts and last erasure. For an unknown user they are the default.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_known_user(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Pinned<KnownUser>, UserReadError> {
+    let mut known = KnownUser::default();
+    if let Some(row) = read_tombstone(reader, user)? {
+        known.erased_at =
+            Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0);
+        known.choices.left_at = find_departure(&row);
+    }
+    if let Some(rows) = UserRows::open(reader, cipher, user)? {
+        (known.has_rows, known.role) = (true, rows.head.role);
+        (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
+    }
+    Ok(Pinned::new(cipher.home().clone(), known))
+}
+
+/// Reads the time at which the user last asked for an erasure. A tombstone from before log version 9 does not count,
+/// since a move may have left it.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_erased_at(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<UnixMillis>, UserReadError> {
+    let wished_ms = read_tombstone(reader, user)?.and_then(|row| row.wished_ms);
+    Ok(wished_ms.filter(|ms| *ms > 0).map(UnixMillis))
+}
+
+fn read_tombstone(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<TombstoneRow>, UserReadError> {
+    Ok(reader.get(&tombstone_key(user))?.map(|row| decode_row(&row)).transpose()?)
+}
+
+/// Returns whether the group has rows of the user.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn has_rows(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(reader.get(&UsersRowKind::Key.user_row_key(user))?.is_some())
+}
+
+/// Returns whether the group has rows of the user, or a tombstone.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn has_traces(reader: &RowReader, user: &UserKey) -> Result<bool, UserReadError> {
+    Ok(has_rows(reader, user)? || reader.get(&tombstone_key(user))?.is_some())
+}
+
+/// Reads a user's rows. Returns `None` if the group has no user under that key.
+///
+/// # Errors
+/// [`UserReadError`]. A failed read is not taken for missing data.
+pub fn read_user(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<Option<Pinned<UserRecord>>, UserReadError> {
+    let Some(rows) = UserRows::open(reader, cipher, user)? else { return Ok(None) };
+    let slices: SlicesRow = rows.read_row(UsersRowKind::Slices)?.unwrap_or_default();
+    let found = UserRecord {
+        facts: rows.read_facts()?,
+        consent: rows.read_consent()?,
+        interests: rows
+            .read_row::<InterestsRow>(UsersRowKind::Interests)?
+            .unwrap_or_default()
+            .into(),
+        slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
+        new_home: slices.new_home.map(DomainId::new).transpose()?,
+        role: rows.head.role,
+        blocked_items: rows.read_blocked_items()?,
+        profile: rows.head.profile.try_into()?,
+    };
+    Ok(Some(Pinned::new(cipher.home().clone(), found)))
+}
+
+/// Reads, without opening them, the rows that a request needs before its first command. So one call fetches them all.
+pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
+    use UsersRowKind as Kind;
+    let _ = read_salt(reader);
+    let Some(user) = user else { return };
+    let get = |kind: Kind| reader.get(&kind.user_row_key(user));
+    // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
+    let [_, key_row, ..] =
+        [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices, Kind::Merged].map(get);
+    let has_no_head = |row: Bytes| decode_row(&row).is_ok_and(|row: KeyRow| row.head.is_none());
+    if key_row.is_ok_and(|row| row.is_some_and(has_no_head)) {
+        let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
+    }
+    let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
+}
+
+/// Reads the user's wrapped data key, if there is one.
+pub(super) fn read_wrapped_key(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<WrappedKey>, UserReadError> {
+    let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+    Ok(row.map(|row| RowCipher::decode_wrapped_key(&row)).transpose()?)
+}
+
+/// Reads the record of the user's last erasure.
+pub(super) fn read_erasure_record(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+    now: UnixMillis,
+) -> Result<ErasureRecord, UserReadError> {
+    Ok(ErasureRecord::from_row(cipher, user, read_tombstone(reader, user)?, now)?)
+}
+
+/// Reads all rows under a prefix.
+fn scan_all(reader: &RowReader, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+    scan_after(reader, prefix, None)
+}
+
+fn scan_after(
+    reader: &RowReader,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+    let mut found: Vec<(Bytes, Bytes)> = Vec::new();
+    loop {
+        let after = found.last().map(|(key, _)| &**key).or(after);
+        let page = reader.scan_prefix(prefix, after, ROWS_PER_PAGE)?;
+        let last_page = page.len() < ROWS_PER_PAGE;
+        found.extend(page.into_iter().map(|row| (row.key, row.value)));
+        if last_page {
+            return Ok(found);
+        }
+    }
+}
+
+/// Reads the newest day with a salt, and its wrapped salt.
+pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
+    let row = reader.get(&UsersRowKind::Salt.prefix())?;
+    Ok(row.map(|row| decode_row(&row)).transpose()?)
+}
+
+/// The rows of one user, with the key that opens them.
+struct UserRows<'a> {
+    reader: &'a RowReader,
+    cipher: &'a RowCipher,
+    person: UserKey,
+    key: DataKey,
+    /// For a user from before log version 10, it is put together from several rows.
+    head: UserHead,
+}
+
+impl<'a> UserRows<'a> {
+    fn open(
+        reader: &'a RowReader,
+        cipher: &'a RowCipher,
+        user: &UserKey,
+    ) -> Result<Option<Self>, UserReadError> {
+        let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
+        row.map_or(Ok(None), |row| Self::from_key_row(reader, cipher, user, &row))
+    }
+
+    fn from_key_row(
+        reader: &'a RowReader,
+        cipher: &'a RowCipher,
+        user: &UserKey,
+        row: &[u8],
+    ) -> Result<Option<Self>, UserReadError> {
+        let (_, key, head) = cipher.open_key_row(user, row, false)?;
+        let mut rows = Self { reader, cipher, person: *user, key, head: UserHead::default() };
+        if let Some(head) = head {
+            return Ok(Some(Self { head, ..rows }));
+        }
+        rows.head = UserHead {
+            consent: rows.read_row(UsersRowKind::Consent)?,
+            facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
+            profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
+            has_event_rows: true,
+            ..UserHead::default()
+        };
+        // A conversion between these reads would look like a user who never refused.
+        match reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
+            true => Ok(Some(rows)),
+            false => Self::open(reader, cipher, user),
+        }
+    }
+
+    fn into_training_profile(self) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
+        let Some(facts) = self.read_facts()? else { return Ok(None) };
+        let found = TrainingProfile {
+            consent: self.read_consent()?,
+            facts,
+            role: self.head.role,
+            created_at: UnixMillis(self.head.created_ms),
+            profile: self.head.profile.try_into()?,
+        };
+        Ok(Some(Pinned::new(self.cipher.home().clone(), found)))
+    }
+
+    fn read_row<M: VersionedRow>(&self, kind: UsersRowKind) -> Result<Option<M>, UserReadError> {
+        let at = kind.user_row_key(&self.person);
+        let value = self.reader.get(&at)?;
+        Ok(value.map(|value| self.cipher.open_row(&self.key, &at, &value)).transpose()?)
+    }
+
+    fn read_rows(&self, kind: UsersRowKind) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
+        scan_all(self.reader, &kind.user_row_key(&self.person))
+    }
+
+    fn read_consent(&self) -> Result<ConsentState, UserReadError> {
+        Ok(self.head.consent.as_ref().map(ConsentState::from_row).transpose()?.unwrap_or_default())
+    }
+
+    fn read_facts(&self) -> Result<Option<StoredRequestFacts>, UserReadError> {
+        self.head.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
+    }
+
+    fn read_blocked_items(&self) -> Result<Vec<BlockedItem>, UserReadError> {
+        let mut found = Vec::new();
+        for (key, value) in self.read_rows(UsersRowKind::Blocks)? {
+            let row: BlocksRow = self.cipher.open_row(&self.key, &key, &value)?;
+            for block in row.blocks {
+                found.push(BlockedItem {
+                    item: ItemId::new(block.item)?,
+                    at: UnixMillis(block.at_ms),
+                });
+            }
+        }
+        found.sort_by(|a, b| b.at.cmp(&a.at).then_with(|| a.item.cmp(&b.item)));
+        Ok(found)
+    }
+}
+
+impl TryFrom<ProfileRow> for UserProfile {
+    type Error = IdError;
+
+    fn try_from(row: ProfileRow) -> Result<Self, IdError> {
+        let part = |entries: Vec<store::Interaction>| {
+            entries.into_iter().map(ProfileEntry::try_from).collect::<Result<Vec<_>, _>>()
+        };
+        let older = row.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
+        // Before log version 4, follows stand among the opinions alone.
+        let opinions = row.explicit.iter().filter(|entry| entry.kind == EventKind::Follow.as_str());
+        let follows = row.follows.iter().chain(opinions).map(|entry| entry.item.parse());
+        Ok(Self {
+            follows: follows.collect::<Result<_, _>>()?,
+            explicit: part(row.explicit)?,
+            behavior: part(row.behaviour)?,
+            older_items: older,
+        })
+    }
+}
+
+impl TryFrom<store::Interaction> for ProfileEntry {
+    type Error = IdError;
+
+    fn try_from(entry: store::Interaction) -> Result<Self, IdError> {
+        Ok(Self {
+            bought_at: super::rows::profile::last_purchase_ms(&entry).map(UnixMillis),
+            other_kinds: EventKindSet(entry.other_kinds),
+            is_bought_again: entry.is_bought_again,
+            item: ItemId::new(entry.item)?,
+            weight: entry.weight,
+            at: UnixMillis(entry.at_ms),
+            kind: entry.kind,
+        })
+    }
+}

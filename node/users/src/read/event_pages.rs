@@ -1,0 +1,179 @@
+//! Reads a user's events page by page, so that a million of them need no more memory than one page.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bailiwick_core::ids::EventId;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_raft::store::machine::KeyValue;
+
+use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
+use crate::crypto::UserKey;
+use crate::rows::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket};
+use crate::rows::event::{event_row_key, hash_event_id};
+use crate::rows::schema::UsersRowKind;
+use crate::{RowCipher, UserEvent};
+
+/// The most bytes of an exported event without its three ids.
+const FIXED_EVENT_BYTES: usize = 68;
+/// The number of buckets read at once.
+const BUCKETS_PER_PAGE: usize = 24;
+
+/// The time and the id of an event.
+pub type TimePosition = (i64, String);
+
+/// Some events of a user.
+pub struct EventPage<P> {
+    /// The events.
+    pub events: Vec<UserEvent>,
+    /// The position after which the next page begins; `None` at the end.
+    pub next: Option<P>,
+}
+
+/// The reader of one user's events. Each method fails with a [`UserReadError`] if a row can't be read.
+pub struct EventReader<'a> {
+    cipher: &'a RowCipher,
+    rows: Option<UserRows<'a>>,
+}
+
+impl<'a> EventReader<'a> {
+    /// Opens the user's rows. An unknown user has no events.
+    pub fn open(
+        reader: &'a RowReader,
+        cipher: &'a RowCipher,
+        user: &UserKey,
+    ) -> Result<Self, UserReadError> {
+        Ok(Self { cipher, rows: UserRows::open(reader, cipher, user)? })
+    }
+
+    pub(super) fn from_rows(rows: UserRows<'a>) -> Self {
+        Self { cipher: rows.cipher, rows: Some(rows) }
+    }
+
+    /// Reads the oldest events after a position. Rows are stored by hash, so each page reads all of them.
+    pub fn read_by_time(
+        &self,
+        after: Option<&TimePosition>,
+        bytes_max: usize,
+    ) -> Result<Pinned<EventPage<TimePosition>>, UserReadError> {
+        let (mut oldest, mut bytes, mut end) = (BTreeMap::new(), 0, None::<TimePosition>);
+        self.visit_all(|event| {
+            let position = (event.at.0, event.id.as_str().to_owned());
+            if Some(&position) <= after || end.as_ref().is_some_and(|end| position > *end) {
+                return;
+            }
+            bytes += estimate_bytes(&event);
+            oldest.insert(position, event);
+            while bytes > bytes_max
+                && let Some((position, newest)) = oldest.pop_last()
+            {
+                bytes -= estimate_bytes(&newest);
+                end = Some(position);
+            }
+        })?;
+        let next = end.and(oldest.keys().next_back().cloned());
+        let page = EventPage { events: oldest.into_values().collect(), next };
+        Ok(Pinned::new(self.cipher.home().clone(), page))
+    }
+
+    /// Reads the next events in the order of their rows. The first page begins after the empty position.
+    pub fn read_by_row(&self, after: &[u8]) -> Result<Pinned<EventPage<Vec<u8>>>, UserReadError> {
+        Ok(Pinned::new(self.cipher.home().clone(), self.scan_rows(after)?))
+    }
+
+    /// Counts the events that are no instructions.
+    pub fn count_signals(&self) -> Result<u64, UserReadError> {
+        let mut count = 0;
+        self.visit_all(|event| count += u64::from(!event.kind.is_instruction()))?;
+        Ok(count)
+    }
+
+    /// Returns whether an event with the same id is stored.
+    pub fn has_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
+        Ok(self.find_event(&event.id)?.is_some())
+    }
+
+    /// Returns whether an event with the same id, but another item or kind, is stored.
+    pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
+        Ok(self
+            .find_event(&event.id)?
+            .is_some_and(|stored| (&stored.item, stored.kind) != (&event.item, event.kind)))
+    }
+
+    fn find_event(&self, id: &EventId) -> Result<Option<UserEvent>, UserReadError> {
+        let Some(user) = &self.rows else { return Ok(None) };
+        let key = event_row_key(&user.person, &user.key, id);
+        if let Some(value) = user.reader.get(&key)? {
+            return Ok(Some(UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?));
+        }
+        let Some(row) = read_buckets(user, &hash_event_id(&user.key, id), 1)?.pop() else {
+            return Ok(None);
+        };
+        Ok(open_bucket(self.cipher, &user.key, &row.key, &row.value)?
+            .into_iter()
+            .find(|event| event.id == *id))
+    }
+
+    pub(super) fn visit_all(&self, mut visit: impl FnMut(UserEvent)) -> Result<(), UserReadError> {
+        let mut next = Some(Vec::new());
+        while let Some(after) = next {
+            let page = self.scan_rows(&after)?;
+            page.events.into_iter().for_each(&mut visit);
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    /// The position is the keyed hash of an event's id. Events move from rows of their own to buckets, so reading in that
+    /// order misses none.
+    fn scan_rows(&self, after: &[u8]) -> Result<EventPage<Vec<u8>>, UserReadError> {
+        let Some(user) = &self.rows else {
+            return Ok(EventPage { events: Vec::new(), next: None });
+        };
+        let prefix = UsersRowKind::Event.user_row_key(&user.person);
+        let last_key = UsersRowKind::Event.user_part_key(&user.person, after);
+        let rows = user.reader.scan_prefix(&prefix, Some(&last_key), ROWS_PER_PAGE)?;
+        let (buckets, mut events) = (read_buckets(user, after, BUCKETS_PER_PAGE)?, Vec::new());
+        for row in &rows {
+            events.push(UserEvent::from_row(
+                &self.cipher.open_row(&user.key, &row.key, &row.value)?,
+            )?);
+        }
+        for row in &buckets {
+            events.extend(open_bucket(self.cipher, &user.key, &row.key, &row.value)?);
+        }
+        let last_row = rows
+            .get(ROWS_PER_PAGE - 1)
+            .and_then(|row| UsersRowKind::Event.read_user_part(&row.key));
+        let last_bucket = buckets
+            .get(BUCKETS_PER_PAGE - 1)
+            .map(|row| [key_to_bound(&row.key), u64::MAX].map(u64::to_be_bytes).concat());
+        let next = last_row.map(|(_, id)| id.to_vec()).into_iter().chain(last_bucket).min();
+        // Most users have one page of buckets, which needs no hashes.
+        if after.is_empty() && rows.is_empty() && next.is_none() {
+            return Ok(EventPage { events, next });
+        }
+        let mut by_hash = BTreeMap::from_iter(
+            events.into_iter().map(|event| (hash_event_id(&user.key, &event.id), event)),
+        );
+        by_hash.retain(|hash, _| {
+            after < &hash[..] && next.as_ref().is_none_or(|last| hash[..] <= last[..])
+        });
+        Ok(EventPage { events: by_hash.into_values().collect(), next })
+    }
+}
+
+/// Reads the first buckets from the one that would hold `hash`.
+fn read_buckets(
+    user: &UserRows<'_>,
+    hash: &[u8],
+    limit: usize,
+) -> Result<Vec<KeyValue>, UserReadError> {
+    let [from, to] = [hash_to_bound(hash), u64::MAX].map(|bound| bucket_key(&user.person, bound));
+    Ok(user.reader.scan_range((Bound::Included(&from), Bound::Included(&to)), limit)?)
+}
+
+fn estimate_bytes(event: &UserEvent) -> usize {
+    let log_id = event.log_id.as_ref().map_or(0, String::len);
+    FIXED_EVENT_BYTES + event.id.as_str().len() + event.item.as_str().len() + log_id
+}

@@ -1,0 +1,57 @@
+//! Reads the links between an account and its guests.
+
+use bailiwick_proto::store::MergedRow;
+
+use super::{ROWS_PER_PAGE, RowReader, UserReadError, UserRows};
+use crate::RowCipher;
+use crate::crypto::UserKey;
+use crate::rows::schema::UsersRowKind;
+
+/// The users that were merged with one user.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MergedUsers {
+    /// The account, if the user is a guest.
+    pub account: Option<UserKey>,
+    /// The guests, if the user is an account.
+    pub guests: Vec<UserKey>,
+    /// The guest whose arms of experiments the account keeps, since it had no history of its own.
+    pub first_guest: Option<UserKey>,
+}
+
+/// Reads with whom a user was merged.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_merged_users(
+    reader: &RowReader,
+    cipher: &RowCipher,
+    user: &UserKey,
+) -> Result<MergedUsers, UserReadError> {
+    // Most users have no link, and their head need not be opened.
+    if reader.get(&UsersRowKind::Merged.user_row_key(user))?.is_none() {
+        return Ok(MergedUsers::default());
+    }
+    let rows = UserRows::open(reader, cipher, user)?;
+    let row = rows.map(|rows| rows.read_row::<MergedRow>(UsersRowKind::Merged)).transpose()?;
+    let MergedRow { account, guests, first_guest, .. } = row.flatten().unwrap_or_default();
+    let to_key = |bytes: Vec<u8>| bytes.try_into().ok().map(UserKey::from_bytes);
+    Ok(MergedUsers {
+        account: account.and_then(to_key),
+        first_guest: first_guest.and_then(to_key),
+        guests: guests.into_iter().filter_map(to_key).collect(),
+    })
+}
+
+/// Lists the next page of a group's users who have a link. It is empty at the end.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn list_merged_users(
+    reader: &RowReader,
+    after: Option<UserKey>,
+) -> Result<Vec<UserKey>, UserReadError> {
+    let (kind, prefix) = (UsersRowKind::Merged, UsersRowKind::Merged.prefix());
+    let after = after.map(|user| kind.user_row_key(&user));
+    let rows = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
+    Ok(rows.iter().filter_map(|row| Some(kind.read_user_part(&row.key)?.0)).collect())
+}

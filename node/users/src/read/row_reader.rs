@@ -1,0 +1,298 @@
+//! The rows of a users group: those of this node's replica, or the part of them that was fetched from another node.
+//!
+//! A read of rows that were not fetched fails, and is noted. [`bailiwick_node::shards::GroupAccess`] then fetches them, and
+//! reads again. So one function serves both kinds, and missing rows never pass for no rows.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bailiwick_proto::peer::{RowRange, RowsAnswer};
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::machine::{KeyValue, StateReader};
+use bailiwick_raft::store::rows::first_key_after_prefix;
+use bailiwick_raft::store::view::KeyRange;
+use bailiwick_raft::types::LogVersion;
+use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
+
+/// A key after those of all rows.
+const END_KEY: [u8; 1] = [u8::MAX];
+
+/// A reader of one group's rows. Clones share what was fetched.
+#[derive(Clone)]
+pub struct RowReader(Arc<RwLock<RowSource>>);
+
+#[derive(Clone)]
+enum RowSource {
+    Replica(StateReader),
+    Fetched(Arc<Mutex<FetchedRows>>),
+}
+
+#[derive(Default)]
+struct FetchedRows {
+    rows: BTreeMap<Bytes, Bytes>,
+    /// The ranges of which `rows` has all, as end by start. No two touch.
+    known: BTreeMap<Vec<u8>, Vec<u8>>,
+    missed: Vec<RowRange>,
+    applied: u64,
+    log_version: u32,
+}
+
+fn key_after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+/// Returns the end of the keys that begin with `prefix`.
+pub fn prefix_to_end(prefix: &[u8]) -> Vec<u8> {
+    first_key_after_prefix(prefix).unwrap_or(END_KEY.into())
+}
+
+fn to_bounds<'k>(from: &'k [u8], to: &'k [u8]) -> KeyRange<'k> {
+    (Bound::Included(from), Bound::Excluded(to.max(from)))
+}
+
+impl FetchedRows {
+    fn scan(
+        &mut self,
+        (from, to): KeyRange<'_>,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        let from = match from {
+            Bound::Included(key) => key.to_vec(),
+            Bound::Excluded(key) => key_after(key),
+            Bound::Unbounded => Vec::new(),
+        };
+        let to = match to {
+            Bound::Included(key) => key_after(key),
+            Bound::Excluded(key) => key.to_vec(),
+            Bound::Unbounded => END_KEY.into(),
+        };
+        let around = self.known.range::<Vec<u8>, _>(..=&from).next_back();
+        let known_to = around.map_or(&from, |(_, end)| end.max(&from)).min(&to);
+        let rows = self.rows.range::<[u8], _>(to_bounds(&from, known_to)).take(limit);
+        let rows = Vec::from_iter(
+            rows.map(|(key, value)| KeyValue { key: key.clone(), value: value.clone() }),
+        );
+        if *known_to < to && rows.len() < limit {
+            self.missed.push(RowRange { from: known_to.clone(), to });
+            return Err(StoreError::Absent);
+        }
+        Ok(rows)
+    }
+
+    fn add_range(&mut self, RowRange { mut from, mut to }: RowRange) {
+        let earlier = self.rows.range::<[u8], _>(to_bounds(&from, &to));
+        for key in Vec::from_iter(earlier.map(|(key, _)| key.clone())) {
+            self.rows.remove(&key);
+        }
+        while let Some((start, end)) = self.known.range::<Vec<u8>, _>(..=&to).next_back()
+            && *end >= from
+        {
+            let (start, end) = (start.clone(), end.clone());
+            self.known.remove(&start);
+            (from, to) = (from.min(start), to.max(end));
+        }
+        self.known.insert(from, to);
+    }
+}
+
+impl From<StateReader> for RowReader {
+    fn from(replica: StateReader) -> Self {
+        Self(Arc::new(RwLock::new(RowSource::Replica(replica))))
+    }
+}
+
+impl RowReader {
+    /// Creates a reader that has no rows yet.
+    pub fn without_rows() -> Self {
+        Self(Arc::new(RwLock::new(RowSource::Fetched(Arc::default()))))
+    }
+
+    fn source(&self) -> RowSource {
+        self.0.read().clone()
+    }
+
+    /// Returns whether the rows are this node's own, and not fetched.
+    pub fn is_replica(&self) -> bool {
+        matches!(*self.0.read(), RowSource::Replica(_))
+    }
+
+    /// Reads from now on what `other` reads.
+    pub fn replace_with(&self, other: &Self) {
+        *self.0.write() = other.source();
+    }
+
+    /// Adds the rows that a holder sent.
+    pub fn add_fetched(&self, answer: RowsAnswer) {
+        let RowSource::Fetched(fetched) = self.source() else { return };
+        let mut fetched = fetched.lock();
+        answer.ranges.into_iter().for_each(|range| fetched.add_range(range));
+        let rows = answer.keys.into_iter().zip(answer.values);
+        fetched.rows.extend(rows.map(|(key, value)| (key.into(), value.into())));
+        // Later parts are at least as new as the first.
+        if fetched.log_version == 0 {
+            (fetched.applied, fetched.log_version) = (answer.applied, answer.log_version);
+        }
+    }
+
+    /// Returns the ranges that reads have lacked since the last call.
+    pub fn take_missed(&self) -> Vec<RowRange> {
+        match self.source() {
+            RowSource::Replica(_) => Vec::new(),
+            RowSource::Fetched(fetched) => std::mem::take(&mut fetched.lock().missed),
+        }
+    }
+
+    /// Returns the log index that the rows include at least.
+    #[must_use]
+    pub fn applied_index(&self) -> u64 {
+        match self.source() {
+            RowSource::Replica(replica) => *replica.watch_applied_index().borrow(),
+            RowSource::Fetched(fetched) => fetched.lock().applied,
+        }
+    }
+
+    /// Returns the version of the log at that index.
+    #[must_use]
+    pub fn log_version(&self) -> LogVersion {
+        match self.source() {
+            RowSource::Replica(replica) => replica.log_version(),
+            RowSource::Fetched(fetched) => LogVersion::from_number(fetched.lock().log_version),
+        }
+    }
+
+    /// The value of `key`.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the database fails, or the row was not fetched.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        match self.source() {
+            RowSource::Replica(replica) => replica.get(key),
+            RowSource::Fetched(fetched) => {
+                let range = (Bound::Included(key), Bound::Included(key));
+                Ok(fetched.lock().scan(range, 1)?.pop().map(|row| row.value))
+            }
+        }
+    }
+
+    /// As [`StateReader::scan_prefix`].
+    ///
+    /// # Errors
+    /// As [`RowReader::get`].
+    pub fn scan_prefix(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        let from =
+            after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+        self.scan_range((from, Bound::Excluded(&prefix_to_end(prefix))), limit)
+    }
+
+    /// As [`StateReader::scan_range`].
+    ///
+    /// # Errors
+    /// As [`RowReader::get`].
+    pub fn scan_range(
+        &self,
+        range: KeyRange<'_>,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        match self.source() {
+            RowSource::Replica(replica) => replica.scan_range(range, limit),
+            RowSource::Fetched(fetched) => fetched.lock().scan(range, limit),
+        }
+    }
+}
+
+/// Adds the rows of `ranges` to `answer`, until they have about `bytes_max`.
+pub fn copy_rows(
+    replica: &StateReader,
+    ranges: Vec<RowRange>,
+    bytes_max: usize,
+    answer: &mut RowsAnswer,
+) -> Result<(), StoreError> {
+    const ROWS_AT_ONCE: usize = 64;
+    let mut bytes = 0;
+    for RowRange { from, to } in ranges {
+        let mut reached = from.clone();
+        while reached < to && bytes < bytes_max {
+            let rows = match to.strip_suffix(&[0]) == Some(&reached[..]) {
+                true => Vec::from_iter(
+                    replica
+                        .get(&reached)?
+                        .map(|value| KeyValue { key: reached.clone().into(), value }),
+                ),
+                false => replica.scan_range(to_bounds(&reached, &to), ROWS_AT_ONCE)?,
+            };
+            let mut is_whole = rows.len() < ROWS_AT_ONCE;
+            for KeyValue { key, value } in rows {
+                (reached, bytes) = (key_after(&key), bytes + key.len() + value.len());
+                answer.keys.push(key.into());
+                answer.values.push(value.into());
+                if bytes >= bytes_max {
+                    is_whole = false;
+                    break;
+                }
+            }
+            if is_whole {
+                reached.clone_from(&to);
+            }
+        }
+        answer.ranges.extend((from < reached).then_some(RowRange { from, to: reached }));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::read::{EventReader, read_counts, read_user};
+    use crate::testing::{UsersReplica, test_event, test_user_key};
+
+    /// Repeats a read over fetched rows until it lacks nothing. Each answer has one row.
+    fn read_fetched<T>(from: &RowReader, read: impl Fn(&RowReader) -> T) -> T {
+        let (RowSource::Replica(replica), fetched) = (from.source(), RowReader::without_rows())
+        else {
+            panic!("no replica")
+        };
+        loop {
+            let (found, missed, mut answer) =
+                (read(&fetched), fetched.take_missed(), RowsAnswer::default());
+            if missed.is_empty() {
+                return found;
+            }
+            copy_rows(&replica, missed, 1, &mut answer).unwrap();
+            fetched.add_fetched(answer);
+        }
+    }
+
+    #[test]
+    fn rows_that_were_not_fetched_never_pass_for_an_unknown_user() {
+        let (replica, reader) = (UsersReplica::new(), RowReader::without_rows());
+        let error = read_user(&reader, &replica.cipher, &test_user_key("anna")).unwrap_err();
+        assert_eq!(error.kind(), bailiwick_core::error_kind::ErrorKind::Unavailable);
+        assert_eq!(reader.take_missed().len(), 1);
+    }
+
+    #[test]
+    fn rows_that_come_one_by_one_read_as_those_of_the_replica() {
+        let mut replica = UsersReplica::new();
+        for (who, count) in [("anna", 100), ("bert", 3)] {
+            let event = |at| test_event(&format!("e{at}"), &format!("i{at}"), "like");
+            replica.record_events(who, &Vec::from_iter((0..count).map(event)));
+        }
+        let read = |reader: &RowReader| {
+            let events = EventReader::open(reader, &replica.cipher, &test_user_key("anna"));
+            let events = events.and_then(|events| events.count_signals()).ok()?;
+            let all = reader.scan_prefix(&[], None, usize::MAX).ok()?;
+            let all = Vec::from_iter(all.into_iter().map(|row| (row.key, row.value)));
+            Some((events, read_counts(reader).ok()?.items, all))
+        };
+        let expected = read(&replica.reader()).unwrap();
+        assert_eq!((expected.0, expected.1.len()), (100, 100));
+        assert!(read_fetched(&replica.reader(), read) == Some(expected));
+    }
+}

@@ -1,0 +1,173 @@
+//! The scan of a group's heads. It feeds lists, training and expiry.
+
+use std::collections::VecDeque;
+
+use bailiwick_core::pinned::Pinned;
+use bailiwick_proto::store::{Expire, ScanRow, UserRole};
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::machine::KeyValue;
+
+use super::{
+    EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
+};
+use crate::crypto::UserKey;
+use crate::rows::row_cipher::decode_row;
+use crate::rows::schema::{UsersRowKind, is_row_expired};
+use crate::{RetentionLimits, RowCipher, StoredRequestFacts};
+
+/// The users of a group, in the order of their keys. The keys are hashes, so the first users are a fair sample.
+pub struct UserScan<'a> {
+    reader: &'a RowReader,
+    cipher: &'a RowCipher,
+    page: VecDeque<KeyValue>,
+    /// The last user that was read.
+    pub after: Option<UserKey>,
+    /// The number of users that were left out, since their rows can't be read.
+    pub unreadable: u64,
+}
+
+/// One user of a scan.
+pub struct ScannedUser<'a> {
+    rows: UserRows<'a>,
+    /// The facts that the app last sent.
+    pub facts: Option<StoredRequestFacts>,
+}
+
+/// The amount of data that is past its time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct DueData {
+    /// The number of events.
+    pub events: u64,
+    /// The number of unused profiles.
+    pub profiles: u64,
+}
+
+impl<'a> UserScan<'a> {
+    /// Begins a scan after a user, or at the first one.
+    #[must_use]
+    pub fn new(reader: &'a RowReader, cipher: &'a RowCipher, after: Option<UserKey>) -> Self {
+        Self { reader, cipher, page: VecDeque::new(), after, unreadable: 0 }
+    }
+
+    /// Returns what `read` makes of the next user that it can read, or `None` at the end. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`StoreError`] when the store fails. That never counts as a group without users.
+    pub fn read_next<T>(
+        &mut self,
+        mut read: impl FnMut(ScannedUser<'a>) -> Result<T, UserReadError>,
+    ) -> Result<Option<(UserKey, T)>, StoreError> {
+        loop {
+            if self.page.is_empty() {
+                let after = self.after.map(|user| UsersRowKind::Key.user_row_key(&user));
+                let prefix = UsersRowKind::Key.prefix();
+                self.page =
+                    self.reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?.into();
+            }
+            let Some(row) = self.page.pop_front() else { return Ok(None) };
+            let user = UsersRowKind::Key.read_user_part(&row.key);
+            let user = user.map_or(UserKey::from_bytes([u8::MAX; 32]), |(user, _)| user);
+            self.after = Some(user);
+            let rows = UserRows::from_key_row(self.reader, self.cipher, &user, &row.value);
+            let open = |rows: UserRows<'a>| read(ScannedUser { facts: rows.read_facts()?, rows });
+            match rows.and_then(|rows| rows.map(open).transpose()) {
+                Ok(Some(found)) => return Ok(Some((user, found))),
+                Ok(None) => {}
+                Err(UserReadError::Store(error)) => return Err(error),
+                Err(_) => self.unreadable += 1,
+            }
+        }
+    }
+}
+
+impl ScannedUser<'_> {
+    /// Returns the data for training, or `None` if no app has sent the facts that decide about it.
+    ///
+    /// # Errors
+    /// [`UserReadError`].
+    pub fn into_training_profile(self) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
+        self.rows.into_training_profile()
+    }
+
+    /// Returns whether an expiry has something to delete or to convert.
+    #[must_use]
+    pub fn is_due(&self, limits: RetentionLimits) -> bool {
+        self.rows.head.is_due(limits)
+    }
+
+    /// Returns whether the user is a guest whose rows are past their time.
+    #[must_use]
+    pub fn is_unused_guest(&self, limits: RetentionLimits) -> bool {
+        self.rows.head.role == UserRole::Guest && self.rows.head.is_unused(limits)
+    }
+
+    /// Reads all events, and counts what an expiry by `limits` would delete, and one by `spared` would not.
+    ///
+    /// # Errors
+    /// [`UserReadError`].
+    pub fn count_due(
+        self,
+        limits: RetentionLimits,
+        spared: RetentionLimits,
+    ) -> Result<DueData, UserReadError> {
+        let head = &self.rows.head;
+        let chosen_ms =
+            head.consent.as_ref().map(|row| row.changed_ms).filter(|_| head.has_event_rows);
+        let (mut used_ms, mut all) = (head.used_ms.or(chosen_ms), 0);
+        let (mut older, mut older_spared) = (0, 0);
+        EventReader::from_rows(self.rows).visit_all(|event| {
+            (used_ms, all) = (used_ms.max(Some(event.at.0)), all + 1);
+            older += u64::from(event.at.0 < limits.events_before_ms);
+            older_spared += u64::from(event.at.0 < spared.events_before_ms);
+        })?;
+        let [due, spared] = [(limits, older), (spared, older_spared)].map(|(limits, older)| {
+            let is_unused = used_ms.is_some_and(|used_ms| used_ms < limits.unused_before_ms);
+            DueData { events: if is_unused { all } else { older }, profiles: is_unused.into() }
+        });
+        Ok(DueData {
+            events: due.events.saturating_sub(spared.events),
+            profiles: due.profiles.saturating_sub(spared.profiles),
+        })
+    }
+}
+
+/// Lists the keys of the rows of no living user that are past the times of `limits`.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn list_expired_rows(
+    reader: &RowReader,
+    limits: &Expire,
+) -> Result<Vec<Vec<u8>>, UserReadError> {
+    let mut found = Vec::new();
+    for kind in [
+        UsersRowKind::Tombstone,
+        UsersRowKind::Erasure,
+        UsersRowKind::Counter,
+        UsersRowKind::Pair,
+        UsersRowKind::Tally,
+        UsersRowKind::Case,
+        UsersRowKind::LogHead,
+        UsersRowKind::Census,
+        UsersRowKind::KindCounter,
+        UsersRowKind::OrderMark,
+        UsersRowKind::Revenue,
+    ] {
+        let rows = scan_all(reader, &kind.prefix())?;
+        found.extend(
+            rows.iter()
+                .filter(|(key, value)| is_row_expired(key, value, limits))
+                .map(|(key, _)| key.to_vec()),
+        );
+    }
+    Ok(found)
+}
+
+/// Reads the result of the group's last expiry.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_last_scan(reader: &RowReader) -> Result<Option<ScanRow>, UserReadError> {
+    let row = reader.get(&UsersRowKind::Scan.prefix())?;
+    Ok(row.map(|row| decode_row(&row)).transpose()?)
+}

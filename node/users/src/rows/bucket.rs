@@ -1,0 +1,149 @@
+//! Buckets of events. An event stands in the first bucket of its user whose bound is at least the hash of its id.
+
+use bailiwick_core::ids::{EventId, UnixMillis};
+use bailiwick_proto::store::BucketRow;
+use bailiwick_proto::validate::UndoTarget;
+use prost::Message as _;
+
+use super::event::{EventKind, UserEvent, hash_event_id};
+use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
+use super::row_cipher::RowCipher;
+use super::schema::{FORMAT, UsersRowKind, VersionedRow as _};
+use crate::crypto::{DataKey, SealError, UserKey};
+
+/// A larger bucket splits in two.
+const BUCKET_BYTES_MAX: usize = 2 << 10;
+const KIND_BITS: u8 = 0x0f;
+const HAS_VALUE: u8 = 0x10;
+const HAS_POSITION: u8 = 0x20;
+const HAS_LOG_ID: u8 = 0x40;
+const HAS_TARGET: u8 = 0x80;
+const _: () = assert!(EventKind::ALL.len() <= 1 << KIND_BITS.count_ones());
+
+/// Returns the lowest bound that the bucket of an event can have.
+pub(crate) fn hash_to_bound(hash: &[u8]) -> u64 {
+    hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+pub(crate) fn bucket_key(user: &UserKey, bound: u64) -> Vec<u8> {
+    UsersRowKind::Bucket.user_part_key(user, &bound.to_be_bytes())
+}
+
+pub(crate) fn key_to_bound(key: &[u8]) -> u64 {
+    let bound = UsersRowKind::Bucket.read_user_part(key).and_then(|(_, it)| it.try_into().ok());
+    bound.map_or(u64::MAX, u64::from_be_bytes)
+}
+
+/// Opens the bucket with the key `at`.
+pub(crate) fn open_bucket(
+    cipher: &RowCipher,
+    key: &DataKey,
+    at: &[u8],
+    value: &[u8],
+) -> Result<Vec<UserEvent>, SealError> {
+    unpack(&cipher.open_row(key, at, value)?).ok_or(SealError::Malformed { what: BucketRow::WHAT })
+}
+
+/// Returns the rows for the events of one bucket, with their bounds. The last one has the bucket's own.
+pub(crate) fn split_bucket(
+    key: &DataKey,
+    bound: u64,
+    events: &[UserEvent],
+) -> Vec<(u64, BucketRow)> {
+    let row = pack(events);
+    if row.encoded_len() <= BUCKET_BYTES_MAX {
+        return vec![(bound, row)];
+    }
+    let hashes =
+        Vec::from_iter(events.iter().map(|event| hash_to_bound(&hash_event_id(key, &event.id))));
+    let middle = *hashes.clone().select_nth_unstable((hashes.len() - 1) / 2).1;
+    let select = |is_lower: bool| {
+        let part = events.iter().zip(&hashes).filter(|(_, hash)| (**hash <= middle) == is_lower);
+        Vec::from_iter(part.map(|(event, _)| event.clone()))
+    };
+    match select(false) {
+        upper if upper.is_empty() => vec![(bound, row)],
+        upper => {
+            [split_bucket(key, middle, &select(true)), split_bucket(key, bound, &upper)].concat()
+        }
+    }
+}
+
+fn pack(events: &[UserEvent]) -> BucketRow {
+    let mut events = Vec::from_iter(events);
+    events.sort_by_key(|event| (event.at, event.id.as_str()));
+    let times = times_to_steps(events.iter().map(|event| event.at.0));
+    let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
+    for (place, UserEvent { id, item, kind, value, log_id, position, undo, sale, .. }) in
+        (0..).zip(events)
+    {
+        let target = undo
+            .iter()
+            .flat_map(|it| [it.kind.as_str(), it.event.as_ref().map_or("", EventId::as_str)]);
+        let texts = [id.as_str(), item.as_str()].into_iter().chain(log_id.as_deref()).chain(target);
+        texts.for_each(|text| push_text(&mut row.texts, text));
+        let flags = [
+            value.map(|_| HAS_VALUE),
+            position.map(|_| HAS_POSITION),
+            log_id.as_ref().map(|_| HAS_LOG_ID),
+            undo.as_ref().map(|_| HAS_TARGET),
+        ];
+        row.kinds.push(flags.into_iter().flatten().fold(*kind as u8, |all, flag| all | flag));
+        row.values.extend(value);
+        row.positions.extend(position);
+        row.sales.extend(sale.clone().map(|sale| (place, sale)));
+    }
+    row
+}
+
+fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
+    let (texts, mut values, mut positions) =
+        (&mut &row.texts[..], row.values.iter(), row.positions.iter());
+    let unpack_event = |(place, (flags, at_ms)): (u32, (&u8, i64))| {
+        let has = |flag: u8| flags & flag != 0;
+        let mut event = UserEvent {
+            id: EventId::new(take_text(texts)?).ok()?,
+            item: take_text(texts)?.parse().ok()?,
+            kind: *EventKind::ALL.get(usize::from(flags & KIND_BITS))?,
+            at: UnixMillis(at_ms),
+            value: has(HAS_VALUE).then(|| values.next().copied()).flatten(),
+            position: has(HAS_POSITION).then(|| positions.next().copied()).flatten(),
+            log_id: has(HAS_LOG_ID).then(|| take_text(texts)).flatten(),
+            order: None,
+            undo: None,
+            sale: row.sales.get(&place).cloned(),
+            item_kind: None,
+            is_by_order: false,
+        };
+        if has(HAS_TARGET) {
+            let kind = take_text(texts)?.parse().ok()?;
+            event.undo = Some(UndoTarget { kind, event: take_text(texts)?.parse().ok() });
+        }
+        Some(event)
+    };
+    (0..).zip(row.kinds.iter().zip(steps_to_times(&row.times))).map(unpack_event).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{NOW, test_event};
+
+    #[test]
+    fn every_field_of_every_kind_survives_its_bucket() {
+        let events =
+            Vec::from_iter((0..).zip(EventKind::ALL).map(|(number, kind)| UserEvent {
+                at: NOW.plus_ms(number),
+                value: (number % 2 == 0).then_some(4.5),
+                position: (number % 3 == 0).then_some(7),
+                sale: (number == 5).then(Default::default),
+                log_id: (number % 4 == 0).then(|| "IeLtYk1CaFJZFmJKuFi1xg".into()),
+                undo: (number > 8).then(|| UndoTarget {
+                    kind,
+                    event: (number > 9).then(|| "e".parse().unwrap()),
+                }),
+                ..test_event(&format!("e{number}"), "Füße-42", kind.as_str())
+            }));
+        assert_eq!(unpack(&pack(&events)), Some(events));
+    }
+}

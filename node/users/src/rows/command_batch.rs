@@ -1,0 +1,193 @@
+//! The writes of one command, which take effect together or not at all.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, RangeInclusive};
+
+use bailiwick_core::limits::VALUE_BYTES_MAX;
+use bailiwick_proto::store::{Sealed, SealedRow};
+use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
+use bailiwick_raft::types::LogVersion;
+use bytes::Bytes;
+use prost::Message;
+
+use super::outcome::{ApplyError, CommandRefusal};
+use super::row_cipher::{RowCipher, decode_row};
+use super::schema::{FORMAT, VersionedRow};
+use crate::crypto::{DataKey, RowNonce, SealContext};
+
+/// The rows of a command before they are written. A command that is refused half-way drops the batch, and
+/// nothing has changed.
+pub(crate) struct CommandBatch<'a, 'v> {
+    pub(crate) cipher: &'a RowCipher,
+    view: &'a StateView<'v>,
+    applied_at: CommandPosition,
+    writes: BTreeMap<Vec<u8>, Option<Bytes>>,
+    sealed_rows: u32,
+}
+
+/// The rows that a command writes.
+pub(crate) struct CommandWrites(BTreeMap<Vec<u8>, Option<Bytes>>);
+
+impl<'a, 'v> CommandBatch<'a, 'v> {
+    pub(crate) fn new(
+        cipher: &'a RowCipher,
+        view: &'a StateView<'v>,
+        applied_at: CommandPosition,
+    ) -> Self {
+        Self { cipher, view, applied_at, writes: BTreeMap::new(), sealed_rows: 0 }
+    }
+
+    /// Returns the log index of the command.
+    pub(crate) fn log_index(&self) -> u64 {
+        self.applied_at.index
+    }
+
+    /// Returns the version of the log at the command.
+    pub(crate) fn log_version(&self) -> LogVersion {
+        self.applied_at.log_version
+    }
+
+    /// Returns the value of a row, including this command's own writes.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Bytes> {
+        match self.writes.get(key) {
+            Some(written) => written.clone(),
+            None => self.view.get(key),
+        }
+    }
+
+    /// Returns whether a row exists.
+    pub(crate) fn contains_key(&self, key: &[u8]) -> bool {
+        self.get(key).is_some()
+    }
+
+    /// Returns the message of a plain-text row.
+    pub(crate) fn get_plain<M: VersionedRow>(&self, key: &[u8]) -> Result<Option<M>, ApplyError> {
+        Ok(self.get(key).map(|value| decode_row(&value)).transpose()?)
+    }
+
+    /// Returns the message of a sealed row.
+    pub(crate) fn get_sealed<M: VersionedRow>(
+        &self,
+        data_key: &DataKey,
+        key: &[u8],
+    ) -> Result<Option<M>, ApplyError> {
+        Ok(self.get(key).map(|value| self.cipher.open_row(data_key, key, &value)).transpose()?)
+    }
+
+    /// Returns the keys of stored rows in a range, without this command's own writes.
+    pub(crate) fn stored_keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Bytes> {
+        let rows = self.view.scan_range((Bound::Included(from), Bound::Excluded(to)), limit);
+        rows.into_iter().map(|row| row.key).collect()
+    }
+
+    /// Returns the first stored rows of a range of keys, without this command's own writes.
+    pub(crate) fn stored_range(&self, keys: RangeInclusive<&[u8]>, limit: usize) -> Vec<KeyValue> {
+        self.view.scan_range((Bound::Included(*keys.start()), Bound::Included(*keys.end())), limit)
+    }
+
+    /// Returns the stored rows under a prefix, unless this command has deleted them.
+    pub(crate) fn stored_rows(&self, prefix: &[u8]) -> Vec<KeyValue> {
+        self.next_stored_rows(prefix, None, usize::MAX)
+    }
+
+    /// Does the same for the first `limit` stored rows after a key.
+    pub(crate) fn next_stored_rows(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Vec<KeyValue> {
+        let mut rows = self.view.scan_prefix(prefix, after, limit);
+        rows.retain(|row| self.writes.get(&row.key[..]) != Some(&None));
+        rows
+    }
+
+    /// Deletes every stored row under a prefix.
+    pub(crate) fn delete_prefix(&mut self, prefix: &[u8]) {
+        self.stored_rows(prefix).into_iter().for_each(|row| self.delete(row.key.to_vec()));
+    }
+
+    /// Sets a row.
+    pub(crate) fn put(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<(), ApplyError> {
+        if value.len() > VALUE_BYTES_MAX {
+            let reason = format!("a row has {} bytes, at most {VALUE_BYTES_MAX} fit", value.len());
+            return Err(CommandRefusal::limit_exceeded(reason).into());
+        }
+        self.writes.insert(key, Some(value.into()));
+        Ok(())
+    }
+
+    /// Sets a plain-text row.
+    pub(crate) fn put_plain(
+        &mut self,
+        key: Vec<u8>,
+        message: &impl Message,
+    ) -> Result<(), ApplyError> {
+        self.put(key, message.encode_to_vec())
+    }
+
+    /// Sets a sealed row.
+    pub(crate) fn put_sealed<M: VersionedRow>(
+        &mut self,
+        data_key: &DataKey,
+        key: Vec<u8>,
+        message: &M,
+    ) -> Result<(), ApplyError> {
+        let body = Some(self.seal(data_key, &key, message)?);
+        self.put_plain(key, &SealedRow { format: FORMAT, body })
+    }
+
+    /// Seals a message for the row with the key `at`.
+    pub(crate) fn seal(
+        &mut self,
+        key: &DataKey,
+        at: &[u8],
+        message: &impl Message,
+    ) -> Result<Sealed, ApplyError> {
+        let moment = RowNonce { log_index: self.applied_at.index, write_number: self.sealed_rows };
+        self.sealed_rows += 1;
+        Ok(key.seal_row(
+            moment,
+            &SealContext::for_row(self.cipher.group(), at),
+            &message.encode_to_vec(),
+        )?)
+    }
+
+    /// Deletes a row.
+    pub(crate) fn delete(&mut self, key: Vec<u8>) {
+        self.writes.insert(key, None);
+    }
+
+    /// Runs a part of a command. If all replicas refuse it, its writes are dropped and the command goes on.
+    pub(crate) fn try_part<T>(
+        &mut self,
+        part: impl FnOnce(&mut Self) -> Result<T, ApplyError>,
+    ) -> Result<Option<T>, ApplyError> {
+        let before = self.writes.clone();
+        match part(self) {
+            Err(ApplyError::Refused(_)) => self.writes = before,
+            done => return done.map(Some),
+        }
+        Ok(None)
+    }
+
+    /// Returns the writes.
+    pub(crate) fn into_writes(self) -> CommandWrites {
+        CommandWrites(self.writes)
+    }
+}
+
+impl CommandWrites {
+    /// Writes all rows.
+    pub(crate) fn commit(self, view: &mut StateView<'_>) -> Result<(), ApplyError> {
+        for (key, value) in self.0 {
+            match value {
+                Some(value) => view.put(&key, value).map_err(|refusal| {
+                    ApplyError::from(CommandRefusal::malformed(refusal.to_string()))
+                })?,
+                None => view.delete(&key),
+            }
+        }
+        Ok(())
+    }
+}

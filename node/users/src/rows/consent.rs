@@ -1,0 +1,260 @@
+//! The consent, the personalization switch and the declared interests of a user.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::limits;
+use bailiwick_core::policy::{
+    ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
+};
+use bailiwick_proto::store::{ConsentChange, ConsentRow, InterestsRow};
+use bailiwick_raft::types::LogVersion;
+use prost::Message as _;
+
+use super::outcome::CommandRefusal;
+use super::schema::{FORMAT, ROW_BYTES_MAX};
+use crate::{AnswerMeaning, KnownUser, UserAnswer, UserClaim};
+
+/// The current choices of a user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsentState {
+    /// Consent to the use of stored data.
+    pub consent: Consent,
+    /// Consent to the use of sensitive attributes.
+    pub sensitive: SensitiveConsent,
+    /// The personalization switch.
+    pub toggle: PersonalizationToggle,
+    /// The log index of the last change, 0 before the first.
+    pub revision: u64,
+    /// The time of that change.
+    pub changed_at: UnixMillis,
+    /// The time at which the user asked for the current choices, by the clock of the edge that received the
+    /// request.
+    pub asked_at: UnixMillis,
+    /// The times at which the user answered for consent, sensitive attributes and the switch; 0 for never.
+    pub answered_at: [UnixMillis; 3],
+    /// The time at which the user moved to another domain. The rows here teach nothing since.
+    pub left_at: Option<UnixMillis>,
+}
+
+impl Default for ConsentState {
+    fn default() -> Self {
+        Self {
+            consent: Consent::None,
+            // No app has asked the user, and no sensitive attribute is known.
+            sensitive: SensitiveConsent::NotApplicable,
+            toggle: PersonalizationToggle::Unset,
+            revision: 0,
+            changed_at: UnixMillis(0),
+            asked_at: UnixMillis(0),
+            answered_at: [UnixMillis(0); 3],
+            left_at: None,
+        }
+    }
+}
+
+impl ConsentState {
+    /// Reads a row. A value that this version doesn't know is an error, never a guess.
+    pub fn from_row(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+        let (consent, sensitive, toggle): (Consent, SensitiveConsent, PersonalizationToggle) =
+            (row.consent.parse()?, row.sensitive.parse()?, row.toggle.parse()?);
+        // A row from before log version 9 has one time for all its answers.
+        let shared_time = [consent.meaning(), sensitive.meaning(), toggle.meaning()]
+            .map(|meaning| if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
+        Ok(Self {
+            consent,
+            sensitive,
+            toggle,
+            answered_at: row.answered_ms[..].try_into().unwrap_or(shared_time).map(UnixMillis),
+            left_at: parse_optional_time(row.left_ms),
+            revision: row.revision,
+            changed_at: UnixMillis(row.changed_ms),
+            asked_at: UnixMillis(row.asked_ms),
+        })
+    }
+
+    pub(crate) fn to_row(&self) -> ConsentRow {
+        ConsentRow {
+            answered_ms: self.answered_at.map(|at| at.0).into(),
+            left_ms: self.left_at.map_or(0, |at| at.0),
+            format: FORMAT,
+            consent: self.consent.as_str().to_owned(),
+            sensitive: self.sensitive.as_str().to_owned(),
+            toggle: self.toggle.as_str().to_owned(),
+            revision: self.revision,
+            changed_ms: self.changed_at.0,
+            asked_ms: self.asked_at.0,
+        }
+    }
+
+    /// Returns the switch by which requests are decided. A former home hears of no refusal, so there it is off.
+    #[must_use]
+    pub fn toggle_in_force(&self) -> PersonalizationToggle {
+        if self.left_at.is_some() { PersonalizationToggle::Off } else { self.toggle }
+    }
+
+    /// Returns whether one of the answers permits something.
+    #[must_use]
+    pub fn has_permission(&self) -> bool {
+        [self.consent.meaning(), self.sensitive.meaning(), self.toggle.meaning()]
+            .contains(&AnswerMeaning::Permits)
+    }
+
+    /// Returns the state after `patch`. A patch that changes nothing keeps the revision.
+    ///
+    /// # Errors
+    /// [`CommandRefusal`] if the user has made a later choice.
+    pub(crate) fn apply_patch(
+        &self,
+        patch: &ConsentPatch,
+        (revision, version): (u64, LogVersion),
+        changed_at: UnixMillis,
+    ) -> Result<Self, CommandRefusal> {
+        // An edge whose clock is ahead must not block later changes at other edges.
+        let asked_at =
+            if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
+        let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
+        let mut after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
+        // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
+        if version < LogVersion::THIRTEENTH && patch.merged.is_none() {
+            after.left_at = self.left_at.filter(|_| patch.consent.is_none());
+        }
+        let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
+        let is_same = effect(&after) == effect(self);
+        Ok(if is_same { after } else { Self { revision, changed_at, ..after } })
+    }
+
+    /// Returns the patch that leads to `merged`, if that differs. The group refuses it after a later choice.
+    #[must_use]
+    pub fn derive_patch(&self, merged: &Self) -> Option<ConsentPatch> {
+        (merged != self).then(|| ConsentPatch {
+            consent: Some(merged.consent).filter(|new| *new != self.consent),
+            sensitive: Some(merged.sensitive).filter(|new| *new != self.sensitive),
+            toggle: Some(merged.toggle).filter(|new| *new != self.toggle),
+            asked_at: merged.asked_at.max(crate::BEFORE_ANY_CHOICE),
+            merged: Some((merged.answered_at, merged.left_at)),
+        })
+    }
+}
+
+fn parse_optional_time(ms: i64) -> Option<UnixMillis> {
+    (ms > 0).then_some(UnixMillis(ms))
+}
+
+/// A change of a user's choices. Absent fields stay as they are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ConsentPatch {
+    /// Consent to the use of stored data.
+    pub consent: Option<Consent>,
+    /// Consent to the use of sensitive attributes.
+    pub sensitive: Option<SensitiveConsent>,
+    /// The personalization switch.
+    pub toggle: Option<PersonalizationToggle>,
+    /// The time at which the user asked, by the clock of the edge that received the request. If it is 0, the
+    /// time at which the change is applied counts.
+    pub asked_at: UnixMillis,
+    /// The new `answered_at` and `left_at`, if the patch comes from a move or an import.
+    pub merged: Option<([UnixMillis; 3], Option<UnixMillis>)>,
+}
+
+impl ConsentPatch {
+    /// Returns whether the patch permits something.
+    #[must_use]
+    pub fn has_permission(&self) -> bool {
+        let meanings = [
+            self.consent.map(UserAnswer::meaning),
+            self.sensitive.map(UserAnswer::meaning),
+            self.toggle.map(UserAnswer::meaning),
+        ];
+        meanings.contains(&Some(AnswerMeaning::Permits))
+    }
+
+    pub(crate) fn from_change(change: &ConsentChange) -> Result<Self, CommandRefusal> {
+        let bad = |error: ParseEnumError| CommandRefusal::malformed(error.to_string());
+        let patch = Self {
+            consent: change.consent.as_deref().map(str::parse).transpose().map_err(bad)?,
+            sensitive: change.sensitive.as_deref().map(str::parse).transpose().map_err(bad)?,
+            toggle: change.toggle.as_deref().map(str::parse).transpose().map_err(bad)?,
+            asked_at: UnixMillis(change.asked_ms),
+            merged: <[i64; 3]>::try_from(&change.answered_ms[..])
+                .ok()
+                .map(|times| (times.map(UnixMillis), change.left_ms.and_then(parse_optional_time))),
+        };
+        patch.validate()
+    }
+
+    pub(crate) fn to_change(self) -> ConsentChange {
+        ConsentChange {
+            consent: self.consent.map(|word| word.as_str().to_owned()),
+            sensitive: self.sensitive.map(|word| word.as_str().to_owned()),
+            toggle: self.toggle.map(|word| word.as_str().to_owned()),
+            asked_ms: self.asked_at.0,
+            answered_ms: self.merged.iter().flat_map(|(times, _)| times.map(|at| at.0)).collect(),
+            left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),
+        }
+    }
+
+    /// Checks the patch. `na` means that no sensitive attribute is known, so a user can't choose it.
+    pub(crate) fn validate(self) -> Result<Self, CommandRefusal> {
+        if self.sensitive == Some(SensitiveConsent::NotApplicable) {
+            return Err(CommandRefusal::malformed("sensitive is `na`, allowed: unset, yes, no"));
+        }
+        Ok(self)
+    }
+}
+
+/// The interests that a user has declared. A change replaces all of them.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct DeclaredInterests {
+    /// Categories.
+    pub categories: Vec<String>,
+    /// Creators.
+    pub creators: Vec<String>,
+    /// Languages.
+    pub languages: Vec<String>,
+}
+
+impl std::fmt::Debug for DeclaredInterests {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DeclaredInterests([redacted])")
+    }
+}
+
+impl From<InterestsRow> for DeclaredInterests {
+    fn from(row: InterestsRow) -> Self {
+        Self { categories: row.categories, creators: row.creators, languages: row.languages }
+    }
+}
+
+impl DeclaredInterests {
+    /// Returns the row, if the interests are within the limits.
+    pub(crate) fn to_row(&self) -> Result<InterestsRow, CommandRefusal> {
+        check_texts("categories", &self.categories, limits::CATEGORY_BYTES_MAX)?;
+        check_texts("creators", &self.creators, limits::TITLE_BYTES_MAX)?;
+        check_texts("languages", &self.languages, limits::CATEGORY_BYTES_MAX)?;
+        let row = InterestsRow {
+            format: FORMAT,
+            categories: self.categories.clone(),
+            creators: self.creators.clone(),
+            languages: self.languages.clone(),
+        };
+        match row.encoded_len() {
+            bytes if bytes > ROW_BYTES_MAX => Err(CommandRefusal::malformed(format!(
+                "interests have {bytes} bytes, at most {ROW_BYTES_MAX} fit"
+            ))),
+            _ => Ok(row),
+        }
+    }
+}
+
+fn check_texts(what: &str, list: &[String], bytes_max: usize) -> Result<(), CommandRefusal> {
+    if list.len() > limits::CATEGORIES_MAX {
+        let reason =
+            format!("{what} has {} entries, at most {}", list.len(), limits::CATEGORIES_MAX);
+        return Err(CommandRefusal::malformed(reason));
+    }
+    match list.iter().position(|text| text.is_empty() || text.len() > bytes_max) {
+        Some(at) => Err(CommandRefusal::malformed(format!(
+            "{what}[{at}] is empty or over {bytes_max} bytes"
+        ))),
+        None => Ok(()),
+    }
+}

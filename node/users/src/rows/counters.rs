@@ -1,0 +1,195 @@
+//! Counters of the users of each item, and the decay of their weight.
+//!
+//! Removing a user restores a counter of one day exactly. Over several days, decay leaves a rounding error in
+//! the weight. The number of users stays exact. Users whose pack sets `dp_epsilon_max` are not counted, because
+//! counts have no noise.
+
+use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::policy::Decision;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::CounterRow;
+
+use super::command_batch::CommandBatch;
+use super::event::UserEvent;
+use super::outcome::ApplyError;
+use super::schema::{FORMAT, UsersRowKind};
+
+/// The number of days after which a weight counts half.
+const HALF_LIFE_DAYS: i64 = 30;
+
+/// Returns the number of the day, counted from 1970-01-01 UTC. Returns `None` before that day and in the far
+/// future.
+pub(crate) fn day_of(at: UnixMillis) -> Option<u32> {
+    u32::try_from(at.0.div_euclid(DAY_MS)).ok()
+}
+
+/// The choice whether a user is counted for items.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CountingPolicy {
+    /// The user is counted.
+    Counted,
+    /// The user is not counted. The pack limits what sums may reveal, and counters have no noise.
+    Uncounted,
+}
+
+impl CountingPolicy {
+    /// Returns the choice that a decision on events allows.
+    #[must_use]
+    pub fn from_decision(decision: &Decision) -> Self {
+        match decision.epsilon_max() {
+            None => Self::Counted,
+            Some(_) => Self::Uncounted,
+        }
+    }
+
+    /// Divides the events of a request into one command for each policy. Events that would count the user for an
+    /// unknown item are stored, but not counted. Otherwise anybody could fill the counters with invented items.
+    #[must_use]
+    pub fn divide_events(
+        self,
+        events: &[UserEvent],
+        is_known: impl Fn(&ItemId) -> bool,
+    ) -> Vec<(Self, Vec<UserEvent>)> {
+        let is_countable = |event: &UserEvent| {
+            // An undo must not overtake its event.
+            let changes_count = event.is_positive() || event.undo.is_some();
+            self == Self::Uncounted || !changes_count || is_known(&event.item)
+        };
+        let (countable, others) = events.iter().cloned().partition(is_countable);
+        let commands = [(self, countable), (Self::Uncounted, others)];
+        commands
+            .into_iter()
+            .filter(|(_, events): &(_, Vec<UserEvent>)| !events.is_empty())
+            .collect()
+    }
+}
+
+/// The kind of user that is counted.
+pub(crate) enum CountedUser {
+    /// A user with linked events, who is counted once, for as long as the profile has the item.
+    Linked,
+    /// A user with anonymous events, who is counted once a day. From log version 7 on, the event's own day is known.
+    Anonymous { day: u32, event_day: Option<u32> },
+}
+
+/// Returns the key of an item's counter.
+pub(crate) fn counter_key(item: &str) -> Vec<u8> {
+    UsersRowKind::Counter.named_key(item)
+}
+
+/// Adds one user with `weight` to the counter of an item or a pair.
+///
+/// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
+/// up only as far as `joint_people` proves it.
+pub(crate) fn count_user(
+    batch: &mut CommandBatch<'_, '_>,
+    key: Vec<u8>,
+    counted: &CountedUser,
+    weight: f64,
+    at: UnixMillis,
+) -> Result<(), ApplyError> {
+    let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
+    row.format = FORMAT;
+    match counted {
+        CountedUser::Linked => row.people = row.people.saturating_add(1),
+        CountedUser::Anonymous { day, event_day } => {
+            if row.day != *day {
+                (row.day, row.day_people) = (*day, 0);
+            }
+            row.day_people = row.day_people.saturating_add(1);
+            row.day_best = row.day_best.max(row.day_people);
+            event_day.iter().for_each(|event_day| add_recent(&mut row, *event_day));
+        }
+    }
+    add_weight(&mut row, weight, at);
+    batch.put_plain(key, &row)
+}
+
+/// Removes from an item's counter what a user with linked events added on `day`. A counter without users is
+/// deleted, so that no trace of the user remains.
+pub(crate) fn uncount_user(
+    batch: &mut CommandBatch<'_, '_>,
+    item: &str,
+    day: u32,
+) -> Result<(), ApplyError> {
+    let key = counter_key(item);
+    let Some(mut row) = batch.get_plain::<CounterRow>(&key)? else { return Ok(()) };
+    row.people = row.people.saturating_sub(1);
+    let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
+    row.weight = (row.weight - decayed(days)).max(0.0);
+    if row.people == 0 && row.day_best == 0 {
+        batch.delete(key);
+        return Ok(());
+    }
+    batch.put_plain(key, &row)
+}
+
+/// Adds an event to the count that halves each day. Halving is exact on every machine.
+fn add_recent(row: &mut CounterRow, day: u32) {
+    let halve = |value: f64, days: u32| (0..days.min(1100)).fold(value, |left, _| left * 0.5);
+    let newest = row.recent_day.max(day);
+    row.recent = halve(row.recent, newest - row.recent_day) + halve(1.0, newest - day);
+    row.recent_day = newest;
+}
+
+/// Decays the older of the two weights to the later day, and adds them.
+fn add_weight(row: &mut CounterRow, weight: f64, at: UnixMillis) {
+    let at_ms = at.0.div_euclid(DAY_MS).saturating_mul(DAY_MS);
+    let days = (at_ms - row.at_ms).div_euclid(DAY_MS);
+    if days >= 0 {
+        row.weight = row.weight * decayed(days) + weight;
+        row.at_ms = at_ms;
+    } else {
+        row.weight += weight * decayed(-days);
+    }
+}
+
+/// Returns what is left of a weight of 1 after `days` days: `2^(-days / 30)`.
+///
+/// The result is bit-identical on every machine. It uses only products of stored constants, whose rounding IEEE
+/// 754 defines. `exp2` would not do, because each libm rounds it differently.
+#[must_use]
+pub(crate) fn decayed(days: i64) -> f64 {
+    // 2^(-1/30), 2^(-2/30), 2^(-4/30), 2^(-8/30), 2^(-16/30), each the nearest f64.
+    const POWERS: [f64; 5] = [
+        0.977_159_968_434_245_9,
+        0.954_841_603_910_416_5,
+        0.911_722_488_558_217,
+        0.831_237_896_142_787_8,
+        0.690_956_439_983_888_2,
+    ];
+    let (halvings, rest) = (days.max(0) / HALF_LIFE_DAYS, days.max(0) % HALF_LIFE_DAYS);
+    let part = (0..).zip(POWERS).filter(|(bit, _)| rest >> bit & 1 == 1).map(|(_, power)| power);
+    // Halving is exact. After 1000 half-lives practically nothing is left.
+    let halved = (0..halvings.min(1000)).fold(1.0, |left, _| left * 0.5);
+    part.fold(halved, |left, power| left * power)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_weight_halves_in_thirty_days() {
+        assert_eq!(decayed(0), 1.0);
+        assert_eq!(decayed(30), 0.5);
+        assert_eq!(decayed(90), 0.125);
+        for days in 0..400_i32 {
+            let exact = 2_f64.powf(-f64::from(days) / 30.0);
+            let found = decayed(days.into());
+            assert!((found / exact - 1.0).abs() < 1e-14, "{days}: {found} {exact}");
+        }
+        assert!(decayed(i64::MAX) < 1e-300);
+    }
+
+    #[test]
+    fn weights_of_one_day_add_up_exactly_in_any_order() {
+        let mut row = CounterRow::default();
+        for hour in [13, 2, 23, 0] {
+            add_weight(&mut row, 1.0, UnixMillis(20_000 * DAY_MS + hour * 3_600_000));
+        }
+        assert_eq!((row.weight, row.at_ms), (4.0, 20_000 * DAY_MS));
+        add_weight(&mut row, 1.0, UnixMillis(19_970 * DAY_MS));
+        assert_eq!((row.weight, row.at_ms), (4.5, 20_000 * DAY_MS));
+    }
+}

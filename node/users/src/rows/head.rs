@@ -1,0 +1,257 @@
+//! The head of a user: consent, facts and profile in one sealed value, beside the wrapped key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::policy::AgeBand;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{
+    ConsentRow, DecisionFacts, HeadRow, Interaction, PackedProfile, ProfileRow, UserRole,
+};
+
+use super::consent::ConsentState;
+use super::event::EventKind;
+use super::packed_texts::{push_text, steps_to_times, take_text, times_to_steps};
+use super::schema::FORMAT;
+use crate::UserAnswer as _;
+
+const KIND_BITS: u64 = 0x0f;
+const IS_BOUGHT_AGAIN: u64 = 0x10;
+const HAS_BOUGHT_MS: u64 = 0x20;
+const OTHER_KINDS_SHIFT: u32 = 6;
+
+/// The times before which a user's data expire, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetentionLimits {
+    /// Older events expire.
+    pub events_before_ms: i64,
+    /// Older entries of the profile expire. If the user did nothing since, the whole profile does.
+    pub unused_before_ms: i64,
+}
+
+/// An opened head. [`HeadRow`] describes its fields.
+#[derive(Clone, PartialEq, Default)]
+pub(crate) struct UserHead {
+    pub(crate) consent: Option<ConsentRow>,
+    pub(crate) facts: Option<DecisionFacts>,
+    pub(crate) profile: ProfileRow,
+    /// The items whose counters hold the user, each with the day of the count. They are among those of the profile.
+    pub(crate) counted_days: BTreeMap<String, u32>,
+    pub(crate) used_ms: Option<i64>,
+    pub(crate) oldest_ms: Option<i64>,
+    pub(crate) expired_upto: Option<u64>,
+    pub(crate) expired_oldest_ms: Option<i64>,
+    pub(crate) has_event_rows: bool,
+    pub(crate) converted_upto: Option<Vec<u8>>,
+    pub(crate) older_ms: Option<i64>,
+    /// The day of each older item of the profile. Empty for a reader, and before log version 13.
+    pub(crate) older_days: Vec<i64>,
+    pub(crate) role: UserRole,
+    pub(crate) created_ms: i64,
+}
+
+impl UserHead {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Interaction> {
+        self.profile.explicit.iter().chain(&self.profile.behaviour)
+    }
+
+    pub(crate) fn is_unused(&self, limits: RetentionLimits) -> bool {
+        self.used_ms.is_some_and(|used_ms| used_ms < limits.unused_before_ms)
+    }
+
+    /// Returns whether an expiry has something to delete or to convert.
+    pub(crate) fn is_due(&self, limits: RetentionLimits) -> bool {
+        self.has_event_rows
+            || self.is_unused(limits)
+            || self.has_outlived_facts()
+            || self.oldest_ms.is_some_and(|oldest_ms| oldest_ms < limits.events_before_ms)
+            || self.has_expired_items(limits)
+    }
+
+    /// Returns whether an earlier release has ended the profile, and has kept a consent or an age.
+    pub(crate) fn has_outlived_facts(&self) -> bool {
+        self.used_ms.is_none() && self.list_wishes() != (self.consent.clone(), self.facts.clone())
+    }
+
+    /// Returns the choices and facts that outlast a profile: refusals, the switch, the opt-out signal and the home.
+    pub(crate) fn list_wishes(&self) -> (Option<ConsentRow>, Option<DecisionFacts>) {
+        let consent = self.consent.as_ref().map(|row| match ConsentState::from_row(row) {
+            Ok(state) => ConsentRow {
+                consent: state.consent.without_permission().to_string(),
+                sensitive: state.sensitive.without_permission().to_string(),
+                ..row.clone()
+            },
+            Err(_) => row.clone(),
+        });
+        let facts = self.facts.as_ref().map(|facts| DecisionFacts {
+            location: facts.home.clone(),
+            age_band: AgeBand::Unknown.to_string(),
+            age_assurance: None,
+            ..facts.clone()
+        });
+        (consent, facts)
+    }
+
+    /// Lists the older items, each with a time that is not after its last event.
+    fn list_older_items(&self) -> impl Iterator<Item = (&str, i64)> {
+        let times = self.older_days.iter().map(|day| day * DAY_MS);
+        let times = times.chain(std::iter::repeat(self.older_ms.unwrap_or_default()));
+        self.profile.older.iter().map(String::as_str).zip(times)
+    }
+
+    pub(crate) fn expire_older_items(&mut self, before_ms: i64) {
+        let kept = self.list_older_items().filter(|(_, at_ms)| *at_ms >= before_ms);
+        self.profile.older = kept.map(|(item, _)| item.to_owned()).collect();
+    }
+
+    /// Gives each older item its day, by the head `before` or by one of the command's `events`.
+    pub(crate) fn date_each_older_item<'a>(
+        &mut self,
+        before: Option<&'a Self>,
+        events: impl Iterator<Item = (&'a str, i64)>,
+    ) {
+        let is_dated = self.older_days.len() == self.profile.older.len();
+        if is_dated && before.is_some_and(|before| before.profile.older == self.profile.older) {
+            return;
+        }
+        self.date_older_items(before);
+        let entries = before.into_iter().flat_map(Self::entries);
+        let known = before.into_iter().flat_map(Self::list_older_items);
+        let mut newest = BTreeMap::new();
+        for (item, at_ms) in
+            entries.map(|it| (it.item.as_str(), it.at_ms)).chain(known).chain(events)
+        {
+            let known_ms = newest.entry(item).or_insert(at_ms);
+            *known_ms = at_ms.max(*known_ms);
+        }
+        let find_time = |item: &String| newest.get(item.as_str()).copied().or(self.older_ms);
+        let times = self.profile.older.iter().map(|item| find_time(item).unwrap_or_default());
+        self.older_days = times.map(|at_ms| at_ms.div_euclid(DAY_MS)).collect();
+        self.older_ms = self.older_days.iter().min().map(|day| day * DAY_MS);
+    }
+
+    pub(crate) fn has_expired_items(&self, limits: RetentionLimits) -> bool {
+        let mut times = self.entries().map(|entry| entry.at_ms).chain(self.older_ms);
+        times.any(|at_ms| at_ms < limits.unused_before_ms)
+    }
+
+    /// Keeps `older_ms` true. An item that is only listed by its id was an entry of `before`, or has an event.
+    pub(crate) fn date_older_items(&mut self, before: Option<&Self>) {
+        let entries = before.into_iter().flat_map(Self::entries).map(|entry| entry.at_ms);
+        let oldest_ms = entries.chain(self.oldest_ms).chain(self.older_ms).min();
+        self.older_ms = oldest_ms.filter(|_| !self.profile.older.is_empty());
+    }
+
+    /// Ends the counts of items that have left the profile.
+    pub(crate) fn drop_unlisted_counts(&mut self) {
+        let entries = self.profile.explicit.iter().chain(&self.profile.behaviour);
+        let listed = BTreeSet::from_iter(entries.map(|entry| &entry.item));
+        self.counted_days.retain(|item, _| listed.contains(item));
+    }
+
+    pub(crate) fn to_row(&self) -> HeadRow {
+        HeadRow {
+            format: FORMAT,
+            consent: self.consent.clone(),
+            facts: self.facts.clone(),
+            profile: Some(self.pack_profile()),
+            used_ms: self.used_ms,
+            oldest_ms: self.oldest_ms,
+            expired_upto: self.expired_upto,
+            expired_oldest_ms: self.expired_oldest_ms,
+            has_event_rows: self.has_event_rows,
+            converted_upto: self.converted_upto.clone(),
+            older_ms: self.older_ms,
+            role: self.role.into(),
+            created_ms: self.created_ms,
+        }
+    }
+
+    fn pack_profile(&self) -> PackedProfile {
+        let entries = || self.entries().chain(&self.profile.follows);
+        let mut packed = PackedProfile {
+            explicit: self.profile.explicit.len() as u32,
+            behaviour: self.profile.behaviour.len() as u32,
+            times: times_to_steps(entries().map(|entry| entry.at_ms)),
+            weights: entries().map(|entry| entry.weight).collect(),
+            bought_ms: entries().filter_map(|entry| entry.bought_ms).collect(),
+            older_days: times_to_steps(self.older_days.iter().copied()),
+            ..PackedProfile::default()
+        };
+        for entry in entries() {
+            let kind = entry.kind.parse().map_or(0, |kind: EventKind| kind as u64 + 1);
+            let again = if entry.is_bought_again { IS_BOUGHT_AGAIN } else { 0 };
+            let bought = entry.bought_ms.map_or(0, |_| HAS_BOUGHT_MS);
+            packed
+                .kinds
+                .push(kind | again | bought | u64::from(entry.other_kinds) << OTHER_KINDS_SHIFT);
+            packed.counted_days.push(self.counted_days.get(&entry.item).map_or(0, |day| day + 1));
+        }
+        let items = entries().map(|entry| &entry.item).chain(&self.profile.older);
+        items.for_each(|item| push_text(&mut packed.items, item));
+        packed
+    }
+
+    /// Returns the head of a row, or `None` if it is malformed. Only a writer needs the days of counts and older items.
+    pub(crate) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
+        let role = row.role();
+        let (packed, mut counted_days) = (row.profile.unwrap_or_default(), BTreeMap::new());
+        let (items, mut bought) = (&mut &packed.items[..], packed.bought_ms.iter().copied());
+        let columns = packed.kinds.iter().zip(&packed.weights).zip(&packed.counted_days);
+        let entries =
+            columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {
+                let item = take_text(items)?;
+                counted_days.extend(
+                    day.checked_sub(1).filter(|_| has_counts).map(|day| (item.clone(), day)),
+                );
+                let kind = (kinds & KIND_BITS)
+                    .checked_sub(1)
+                    .and_then(|number| EventKind::ALL.get(number as usize));
+                Some(Interaction {
+                    item,
+                    weight: *weight,
+                    at_ms,
+                    kind: kind.map_or("", |kind| kind.as_str()).to_owned(),
+                    other_kinds: (kinds >> OTHER_KINDS_SHIFT) as u32,
+                    bought_ms: (kinds & HAS_BOUGHT_MS != 0).then(|| bought.next()).flatten(),
+                    is_bought_again: kinds & IS_BOUGHT_AGAIN != 0,
+                })
+            });
+        let mut entries = entries.collect::<Option<Vec<_>>>()?.into_iter();
+        let profile = ProfileRow {
+            format: FORMAT,
+            explicit: entries.by_ref().take(packed.explicit as usize).collect(),
+            behaviour: entries.by_ref().take(packed.behaviour as usize).collect(),
+            follows: entries.collect(),
+            older: std::iter::from_fn(|| take_text(items)).collect(),
+        };
+        let HeadRow {
+            consent,
+            facts,
+            used_ms,
+            oldest_ms,
+            expired_upto,
+            expired_oldest_ms,
+            has_event_rows,
+            converted_upto,
+            older_ms,
+            created_ms,
+            ..
+        } = row;
+        Some(Self {
+            consent,
+            facts,
+            profile,
+            counted_days,
+            used_ms,
+            oldest_ms,
+            expired_upto,
+            expired_oldest_ms,
+            has_event_rows,
+            converted_upto,
+            older_ms,
+            older_days: steps_to_times(if has_counts { &packed.older_days } else { &[] }).collect(),
+            role,
+            created_ms,
+        })
+    }
+}

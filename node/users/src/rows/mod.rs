@@ -1,0 +1,17 @@
+//! The rows of a users group: their keys, their encryption, their content, and the batch that writes them.
+
+pub(super) mod blocks;
+pub(super) mod bucket;
+pub(super) mod command_batch;
+pub(super) mod consent;
+pub(super) mod counters;
+pub(super) mod event;
+pub(super) mod facts;
+pub(super) mod head;
+pub(super) mod outcome;
+mod packed_texts;
+pub(super) mod profile;
+pub(super) mod row_cipher;
+pub mod schema;
+pub(crate) mod tally;
+pub(super) mod tombstone;

@@ -1,0 +1,160 @@
+//! The outcome of a command to a users group.
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_proto::store::{EventRow, UsersOutcome, UsersRefusal};
+use prost::Message as _;
+
+use super::consent::ConsentState;
+use crate::crypto::SealError;
+
+/// The refusal of a command. The command changed nothing, and every replica refuses it alike.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct CommandRefusal {
+    /// The kind of refusal.
+    pub code: UsersRefusal,
+    /// The reason in words. It contains no personal value.
+    pub reason: String,
+}
+
+impl CommandRefusal {
+    pub(crate) fn malformed(reason: impl Into<String>) -> Self {
+        Self { code: UsersRefusal::Malformed, reason: reason.into() }
+    }
+
+    pub(crate) fn limit_exceeded(reason: impl Into<String>) -> Self {
+        Self { code: UsersRefusal::Full, reason: reason.into() }
+    }
+
+    pub(crate) fn wrong_salt(reason: impl Into<String>) -> Self {
+        Self { code: UsersRefusal::Salt, reason: reason.into() }
+    }
+
+    pub(crate) fn superseded() -> Self {
+        let reason = "a later choice is stored already; read it, and choose again";
+        Self { code: UsersRefusal::Late, reason: reason.to_owned() }
+    }
+
+    pub(crate) fn erased() -> Self {
+        let reason = "the user was erased after this command was built; build it again";
+        Self { code: UsersRefusal::Erased, reason: reason.to_owned() }
+    }
+
+    pub(crate) fn newer_format(found: u32, known: u32) -> Self {
+        let reason = format!("the command has format {found}, this version reads up to {known}");
+        Self { code: UsersRefusal::Newer, reason }
+    }
+
+    /// Refuses a change that this build does not know, and so decodes as none.
+    pub(crate) fn unknown_change() -> Self {
+        let reason = "the command is empty, or of a newer release".to_owned();
+        Self { code: UsersRefusal::Newer, reason }
+    }
+
+    /// Returns the error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self.code {
+            UsersRefusal::Malformed | UsersRefusal::Full => ErrorKind::Invalid,
+            UsersRefusal::Newer
+            | UsersRefusal::Salt
+            | UsersRefusal::Late
+            | UsersRefusal::Erased => ErrorKind::Stale,
+            UsersRefusal::Sealed | UsersRefusal::None => ErrorKind::Broken,
+        }
+    }
+}
+
+/// An error that stops a command from being applied.
+#[derive(Debug)]
+pub(crate) enum ApplyError {
+    /// Every replica refuses the command.
+    Refused(CommandRefusal),
+    /// This replica lacks a key that the others have. It must stop, or its rows would differ from theirs.
+    Halt(SealError),
+}
+
+impl From<CommandRefusal> for ApplyError {
+    fn from(refused: CommandRefusal) -> Self {
+        Self::Refused(refused)
+    }
+}
+
+impl From<SealError> for ApplyError {
+    fn from(error: SealError) -> Self {
+        if error.is_local() {
+            return Self::Halt(error);
+        }
+        let code = match error {
+            SealError::NewerFormat { .. } => UsersRefusal::Newer,
+            _ => UsersRefusal::Sealed,
+        };
+        Self::Refused(CommandRefusal { code, reason: error.to_string() })
+    }
+}
+
+/// Skips what is damaged. It is damaged on every replica, so it is no reason to keep the user. A key that is missing only
+/// on this replica is an error.
+pub(crate) fn skip_damaged<T>(opened: Result<T, ApplyError>) -> Result<Option<T>, ApplyError> {
+    match opened {
+        Err(ApplyError::Refused(_)) => Ok(None),
+        opened => opened.map(Some),
+    }
+}
+
+/// The outcome of a command that was applied.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct CommandOutcome {
+    /// The number of new events, or of those that an expiry has deleted.
+    pub accepted: u32,
+    /// The number of events that were already stored.
+    pub duplicates: u32,
+    /// The number of events that were dropped, because they are from before an erasure.
+    pub erased: u32,
+    /// The number of accepted undos that took something back.
+    pub undone: u32,
+    /// The number of accepted undos that found nothing. They are not stored.
+    pub unmatched: u32,
+    /// Whether an expiry has left work for the same command again.
+    pub is_unfinished: bool,
+    /// The number of unreadable buckets that an expiry has deleted.
+    pub damaged: u32,
+    /// The purchases that were taken back, as far as a day's revenue has them.
+    pub refunds: Vec<EventRow>,
+    /// The consent after a command that changes it.
+    pub consent: Option<ConsentState>,
+}
+
+impl CommandOutcome {
+    /// Decodes an outcome.
+    ///
+    /// # Errors
+    /// [`CommandRefusal`] if the command changed nothing. Its code is `None` if the outcome is not well-formed,
+    /// which no state machine writes.
+    pub fn decode(outcome: &[u8]) -> Result<Self, CommandRefusal> {
+        let unread =
+            |_| CommandRefusal { code: UsersRefusal::None, reason: "an unreadable outcome".into() };
+        let outcome = UsersOutcome::decode(outcome).map_err(unread)?;
+        if outcome.refusal() != UsersRefusal::None {
+            return Err(CommandRefusal { code: outcome.refusal(), reason: outcome.refused });
+        }
+        let consent = outcome.consent.as_ref().map(ConsentState::from_row).transpose();
+        Ok(Self {
+            accepted: outcome.accepted,
+            duplicates: outcome.duplicates,
+            erased: outcome.past,
+            undone: outcome.undone,
+            unmatched: outcome.unmatched,
+            is_unfinished: outcome.is_unfinished,
+            damaged: outcome.damaged,
+            refunds: outcome.refunds,
+            consent: consent.map_err(|e| CommandRefusal::malformed(e.to_string()))?,
+        })
+    }
+}
+
+impl From<CommandRefusal> for UsersOutcome {
+    fn from(refused: CommandRefusal) -> Self {
+        Self { refusal: refused.code.into(), refused: refused.reason, ..Self::default() }
+    }
+}

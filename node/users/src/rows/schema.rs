@@ -1,0 +1,410 @@
+//! The schema of a users group: all kinds of rows.
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::report::day_to_month;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{
+    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, LogHeadRow, OrderMarkRow, TallyRow,
+    TombstoneRow,
+};
+
+use super::row_cipher::decode_row;
+use crate::crypto::{DEFAULT_TENANT, UserKey};
+
+/// The version of the group's commands and rows.
+pub const FORMAT: u32 = 1;
+/// The most bytes of a message in a row. The rest of the row's limit is for sealing.
+pub const ROW_BYTES_MAX: usize = 60 << 10;
+/// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
+/// of the item chooses the part.
+pub const BLOCK_PARTS: u8 = 32;
+/// The mark of an old order stays this long, so that an import that broke off can go on.
+const ORDER_MARK_DAYS_MIN: i64 = 7;
+
+/// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
+/// the user's key comes next (32 bytes).
+///
+/// `*` marks values that are sealed under the user's data key. An id is a hash keyed with that data key.
+///
+/// From log version 10 on, the head holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events. A
+/// user's next command converts the earlier rows, or the scan does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum UsersRowKind {
+    /// user -> `KeyRow`: the wrapped data key, and the head*.
+    Key = b'k',
+    /// user -> `ConsentRow`*
+    Consent = b'c',
+    /// user -> `FactsRow`*: the facts that decide whether training may use the user's data.
+    Facts = b'a',
+    /// user -> `InterestsRow`*
+    Interests = b'i',
+    /// user -> `ProfileRow`*
+    Profile = b'p',
+    /// user, part -> `BlocksRow`*
+    Blocks = b'b',
+    /// user -> `SlicesRow`*
+    Slices = b'v',
+    /// user, id of an event -> `EventRow`*
+    Event = b'e',
+    /// user, upper bound of the events' ids -> `BucketRow`*
+    Bucket = b'u',
+    /// user, id of an item -> empty: the user is counted for the item.
+    ItemUser = b'f',
+    /// item -> `CounterRow`, in plain text: it counts users and names none.
+    Counter = b'n',
+    /// item, 0, item -> `CounterRow`, in plain text: it counts the users who bought both in one aggregate order.
+    Pair = b'o',
+    /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
+    Salt = b's',
+    /// day, mark -> empty. A mark keyed with the day's salt was seen that day. A mark keyed with a tombstone's
+    /// key is the id of an event that was erased the day before. The mark of an order has an `OrderRow`, sealed
+    /// under the salt.
+    Mark = b'm',
+    /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
+    Tombstone = b't',
+    /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
+    Erasure = b'r',
+    /// -> `ScanRow`, in plain text.
+    Scan = b'x',
+    /// user -> `MergedRow`*
+    Merged = b'j',
+    /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The rows of
+    /// experiments have the day 0.
+    Tally = b'y',
+    /// user, id of a case -> `CaseRow`, in plain text: staff had a request or a complaint of the user.
+    Case = b'q',
+    /// user, id of a case -> `ComplaintRow`*
+    Complaint = b'w',
+    /// log, file -> `LogHeadRow`, in plain text. Only a domain's first group has them.
+    LogHead = b'h',
+    /// day, `CensusLabel` -> `CensusRow`, in plain text: it counts lists or answers, and names no user. Only a domain's
+    /// first group has them.
+    Census = b'z',
+    /// number -> `OrderedStatement`, in plain text. Only a domain's first group has them.
+    Statement = b'g',
+    /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
+    Learning = b'l',
+    /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
+    KindCounter = b'K',
+    /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
+    /// group has them.
+    OrderMark = b'O',
+    /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
+    OrderSpan = b'S',
+    /// day, `ListLabel` -> `RevenueRow`, in plain text: it adds up purchases, and names no user.
+    Revenue = b'R',
+}
+
+impl UsersRowKind {
+    /// All kinds.
+    pub const ALL: [Self; 29] = [
+        Self::Key,
+        Self::Consent,
+        Self::Facts,
+        Self::Interests,
+        Self::Profile,
+        Self::Blocks,
+        Self::Slices,
+        Self::Event,
+        Self::Bucket,
+        Self::ItemUser,
+        Self::Counter,
+        Self::Pair,
+        Self::Salt,
+        Self::Mark,
+        Self::Tombstone,
+        Self::Erasure,
+        Self::Scan,
+        Self::Merged,
+        Self::Tally,
+        Self::Case,
+        Self::Complaint,
+        Self::LogHead,
+        Self::Census,
+        Self::Statement,
+        Self::Learning,
+        Self::KindCounter,
+        Self::OrderMark,
+        Self::OrderSpan,
+        Self::Revenue,
+    ];
+
+    /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
+    #[must_use]
+    pub fn is_erasable(self) -> bool {
+        match self {
+            Self::Key
+            | Self::Consent
+            | Self::Facts
+            | Self::Interests
+            | Self::Profile
+            | Self::Blocks
+            | Self::Slices
+            | Self::Event
+            | Self::Bucket
+            | Self::Merged
+            | Self::Complaint
+            | Self::ItemUser => true,
+            Self::Counter
+            | Self::Pair
+            | Self::Salt
+            | Self::Mark
+            | Self::Tombstone
+            | Self::Erasure
+            | Self::Tally
+            | Self::Case
+            | Self::LogHead
+            | Self::Census
+            | Self::Statement
+            | Self::Learning
+            | Self::KindCounter
+            | Self::OrderMark
+            | Self::OrderSpan
+            | Self::Revenue
+            | Self::Scan => false,
+        }
+    }
+
+    /// Returns the kind of a row by its key.
+    #[must_use]
+    pub fn from_key(key: &[u8]) -> Option<Self> {
+        let first = *key.first()?;
+        Self::ALL.into_iter().find(|kind| *kind as u8 == first)
+    }
+
+    fn build_key(self, parts: &[&[u8]]) -> Vec<u8> {
+        let mut key = Vec::with_capacity(64);
+        key.push(self as u8);
+        key.extend(DEFAULT_TENANT.to_be_bytes());
+        parts.iter().for_each(|part| key.extend_from_slice(part));
+        key
+    }
+
+    /// Returns the parts of a key of this kind. `None` for a key of another kind.
+    fn strip_prefix(self, key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(&[self as u8])?.strip_prefix(&DEFAULT_TENANT.to_be_bytes())
+    }
+
+    /// Returns the prefix of all rows of this kind. For a kind with a single row, it is that row's key.
+    #[must_use]
+    pub fn prefix(self) -> Vec<u8> {
+        self.build_key(&[])
+    }
+
+    /// Returns the key of a user's row of this kind, or the common prefix if there are several rows.
+    #[must_use]
+    pub fn user_row_key(self, user: &UserKey) -> Vec<u8> {
+        self.build_key(&[user.as_bytes()])
+    }
+
+    /// Returns the key of one of a user's rows of this kind.
+    #[must_use]
+    pub fn user_part_key(self, user: &UserKey, part: &[u8]) -> Vec<u8> {
+        self.build_key(&[user.as_bytes(), part])
+    }
+
+    /// Returns the user of a key of this kind, and the part that follows.
+    pub(crate) fn read_user_part(self, key: &[u8]) -> Option<(UserKey, &[u8])> {
+        let (user, part) = self.strip_prefix(key)?.split_first_chunk()?;
+        Some((UserKey::from_bytes(*user), part))
+    }
+
+    /// Returns the key of one of a day's rows. With an empty part, it is the prefix of them all.
+    pub(crate) fn day_key(self, day: u32, part: &[u8]) -> Vec<u8> {
+        self.build_key(&[&day.to_be_bytes(), part])
+    }
+
+    /// Returns the day of a key of this kind, and the part that follows.
+    pub(crate) fn read_day_part(self, key: &[u8]) -> Option<(u32, &[u8])> {
+        let (day, part) = self.strip_prefix(key)?.split_first_chunk()?;
+        Some((u32::from_be_bytes(*day), part))
+    }
+
+    /// Returns the key of a row that has a name: an item, a file, a hash or a number.
+    pub(crate) fn named_key(self, name: impl AsRef<[u8]>) -> Vec<u8> {
+        self.build_key(&[name.as_ref()])
+    }
+
+    /// Returns the name in a key of this kind, if it is a text.
+    pub(crate) fn read_name(self, key: &[u8]) -> Option<&str> {
+        std::str::from_utf8(self.strip_prefix(key)?).ok()
+    }
+}
+
+/// Returns the item of a counter's key.
+pub(crate) fn counter_key_to_item(key: &[u8]) -> Option<ItemId> {
+    ItemId::new(UsersRowKind::Counter.read_name(key)?).ok()
+}
+
+/// Returns the key of a pair's counter. An id has no control characters, so a zero parts the two.
+pub(crate) fn pair_key(one: &str, other: &str) -> Vec<u8> {
+    UsersRowKind::Pair.build_key(&[one.min(other).as_bytes(), &[0], one.max(other).as_bytes()])
+}
+
+/// Returns the items of a pair's key.
+pub(crate) fn pair_key_to_items(key: &[u8]) -> Option<[ItemId; 2]> {
+    let (one, other) = UsersRowKind::Pair.read_name(key)?.split_once('\0')?;
+    Some([ItemId::new(one).ok()?, ItemId::new(other).ok()?])
+}
+
+/// Returns the key of the counter of one kind of items, or of a pair of kinds.
+pub(crate) fn kind_key(kinds: &[u64]) -> Vec<u8> {
+    let mut parts = Vec::from_iter(kinds.iter().map(|kind| kind.to_be_bytes()));
+    parts.sort_unstable();
+    UsersRowKind::KindCounter.named_key(parts.as_flattened())
+}
+
+/// Returns the kinds of such a key.
+pub(crate) fn kind_key_to_kinds(key: &[u8]) -> Option<Vec<u64>> {
+    let (parts, _) = UsersRowKind::KindCounter.strip_prefix(key)?.as_chunks();
+    Some(parts.iter().copied().map(u64::from_be_bytes).collect())
+}
+
+/// A message that is the root of a row and carries its version.
+pub(crate) trait VersionedRow: prost::Message + Default {
+    /// The name of the row in error messages.
+    const WHAT: &'static str;
+    /// Returns the version that the row was written with.
+    fn format(&self) -> u32;
+}
+
+macro_rules! roots {
+    ($($name:ident: $what:literal),* $(,)?) => {$(
+        impl VersionedRow for bailiwick_proto::store::$name {
+            const WHAT: &'static str = $what;
+            fn format(&self) -> u32 {
+                self.format
+            }
+        }
+    )*};
+}
+roots! {
+    KeyRow: "a key row",
+    SealedRow: "a sealed row",
+    ConsentRow: "a consent row",
+    FactsRow: "a facts row",
+    InterestsRow: "an interests row",
+    ProfileRow: "a profile row",
+    BlocksRow: "a blocks row",
+    SlicesRow: "a slices row",
+    EventRow: "an event row",
+    HeadRow: "a head",
+    BucketRow: "a bucket of events",
+    ScanRow: "the row of the scan",
+    CounterRow: "a counter row",
+    OrderRow: "an order's row",
+    SaltRow: "a salt row",
+    TombstoneRow: "a tombstone",
+    ErasureRow: "an erasure's row",
+    MergedRow: "a row of merged users",
+    TallyRow: "a tally",
+    CaseRow: "a case",
+    ComplaintRow: "a complaint",
+    LogHeadRow: "the head of a log",
+    CensusRow: "a cell of the census",
+    OrderedStatement: "a statement",
+    HomeLearning: "the row of learning",
+    OrderMarkRow: "the mark of an order",
+    OrderSpanRow: "the span of orders",
+    RevenueRow: "a cell of revenue",
+}
+
+/// Returns whether a row that belongs to no living user is past its time.
+pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
+    match UsersRowKind::from_key(key) {
+        // A backend may keep an old address for ever. So the tombstone of a move stays until the user is erased.
+        Some(UsersRowKind::Tombstone) => decode_row(value).is_ok_and(|row: TombstoneRow| {
+            row.erased_ms < limits.traces_before_ms && row.left_ms != Some(row.asked_ms)
+        }),
+        Some(UsersRowKind::Erasure) => {
+            decode_row(value).is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms)
+        }
+        Some(UsersRowKind::Counter | UsersRowKind::Pair | UsersRowKind::KindCounter) => {
+            decode_row(value).is_ok_and(|row: CounterRow| {
+                row.people == 0 && row.at_ms < limits.counters_before_ms
+            })
+        }
+        Some(UsersRowKind::Tally) => decode_row(value).is_ok_and(|row: TallyRow| {
+            i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
+        }),
+        Some(UsersRowKind::Case) => decode_row(value).is_ok_and(|row: CaseRow| {
+            row.answered_ms.is_some_and(|answered_ms| answered_ms < limits.traces_before_ms)
+        }),
+        Some(UsersRowKind::LogHead) => decode_row(value).is_ok_and(|row: LogHeadRow| {
+            !row.lengths.is_empty() && row.expires_ms < limits.heads_before_ms
+        }),
+        // A month expires whole. Otherwise its sum would give away each day that leaves it.
+        Some(UsersRowKind::Census) => decode_row(value).is_ok_and(|row: CensusRow| {
+            let last_day = *day_to_month(row.label.unwrap_or_default().day).end();
+            i64::from(last_day) * DAY_MS < limits.traces_before_ms
+        }),
+        Some(kind @ UsersRowKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
+            i64::from(*day_to_month(day).end()) * DAY_MS < limits.counters_before_ms
+        }),
+        // `heads_before_ms` is the time of the scan.
+        Some(UsersRowKind::OrderMark) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
+            (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
+                && (i64::from(row.marked_day) + ORDER_MARK_DAYS_MIN) * DAY_MS
+                    < limits.heads_before_ms
+        }),
+        _ => false,
+    }
+}
+
+/// Returns the key of an erasure's row, by the hash of the receipt's id.
+pub(crate) fn erasure_row_key(receipt: &[u8]) -> Vec<u8> {
+    UsersRowKind::Erasure.named_key(receipt)
+}
+
+/// Returns the key of the heads of a log's file.
+pub(crate) fn log_head_key(file: &str) -> Vec<u8> {
+    UsersRowKind::LogHead.named_key(file)
+}
+
+/// Returns the key of a statement in the domain's order.
+pub(crate) fn statement_key(number: u64) -> Vec<u8> {
+    UsersRowKind::Statement.named_key(number.to_be_bytes())
+}
+
+/// Returns the key of a mark. Marks are deleted with their day.
+pub(crate) fn mark_key(day: u32, mark: &[u8]) -> Vec<u8> {
+    UsersRowKind::Mark.day_key(day, mark)
+}
+
+#[cfg(test)]
+mod tests {
+    use bailiwick_testseed::properties::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_key_is_of_two_kinds_whatever_its_parts(text in "[a-z\\x00]{0,6}|.{0,40}", user: [u8; 32], day: u32) {
+            let (user, part) = (UserKey::from_bytes(user), text.as_bytes());
+            for kind in UsersRowKind::ALL {
+                let [of_user, of_day, named] =
+                    [kind.user_part_key(&user, part), kind.day_key(day, part), kind.named_key(&text)];
+                prop_assert!(kind.read_user_part(&of_user) == Some((user, part)));
+                prop_assert_eq!(kind.read_day_part(&of_day), Some((day, part)));
+                prop_assert_eq!(kind.read_name(&named), Some(text.as_str()));
+                for key in [of_user, of_day, named] {
+                    prop_assert_eq!(UsersRowKind::from_key(&key), Some(kind));
+                    let scans = UsersRowKind::ALL.into_iter().filter(|it| key.starts_with(&it.prefix()));
+                    prop_assert_eq!(Vec::from_iter(scans), [kind]);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_counter_key_names_its_item() {
+        let key = UsersRowKind::Counter.named_key("318");
+        assert_eq!(
+            counter_key_to_item(&key).map(|i| i.as_str().to_owned()).as_deref(),
+            Some("318")
+        );
+        assert_eq!(counter_key_to_item(&UsersRowKind::ItemUser.named_key("318")), None);
+        assert_eq!(UsersRowKind::from_key(b"?"), None);
+    }
+}

@@ -1,0 +1,122 @@
+//! The rows behind the reports. A list counts in the tally of its day, in that of its experiment, and in the census.
+
+use bailiwick_core::report::{
+    CensusCell, ItemSketch, MeanEstimate, PeopleSketch, RevenueTally, Tally,
+};
+use bailiwick_proto::store::{CensusLabel, CensusRow, ListLabel, RevenueRow, TallyRow};
+use prost::Message as _;
+
+use super::schema::{FORMAT, UsersRowKind};
+
+/// One stored cell.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct StoredTally {
+    /// The first and the last day of the lists.
+    pub days: [u32; 2],
+    /// The counts.
+    pub tally: Tally,
+}
+
+impl From<TallyRow> for StoredTally {
+    fn from(row: TallyRow) -> Self {
+        let people = PeopleSketch(row.people.try_into().unwrap_or_default());
+        let tally = Tally { buckets: row.counts.as_chunks().0.to_vec(), people };
+        Self { days: [row.first_day, row.last_day], tally }
+    }
+}
+
+impl StoredTally {
+    pub(crate) fn into_row(self) -> TallyRow {
+        let ([first_day, last_day], Tally { buckets, people }) = (self.days, self.tally);
+        TallyRow {
+            format: FORMAT,
+            first_day,
+            last_day,
+            counts: buckets.into_flattened(),
+            people: people.0.into(),
+        }
+    }
+}
+
+/// The cells in which a list counts.
+pub struct ListCells {
+    /// The cell of the day.
+    pub of_day: ListLabel,
+    /// The cell of the list's experiment, if it has one.
+    pub of_experiment: Option<ListLabel>,
+}
+
+/// Returns the cells of a list's counts.
+pub fn label_to_cells(label: &ListLabel) -> ListCells {
+    let ListLabel { variant, purpose, age_band, experiment, is_control, .. } = *label;
+    let cell =
+        ListLabel { row: label.row.clone(), place: label.place.clone(), ..Default::default() };
+    ListCells {
+        of_experiment: (experiment != 0).then(|| ListLabel {
+            age_band,
+            experiment,
+            is_control,
+            ..cell.clone()
+        }),
+        of_day: ListLabel { variant, purpose, ..cell },
+    }
+}
+
+/// Returns the cells of a list's revenue. An experiment's has no place and no age band.
+pub fn label_to_revenue_cells(label: &ListLabel, currency: &str) -> ListCells {
+    let ListCells { of_day, of_experiment } = label_to_cells(label);
+    let priced = |cell| ListLabel { currency: currency.to_owned(), ..cell };
+    let whole_arm = |cell| priced(ListLabel { place: String::new(), age_band: 0, ..cell });
+    ListCells { of_day: priced(of_day), of_experiment: of_experiment.map(whole_arm) }
+}
+
+pub(crate) fn row_to_revenue(row: RevenueRow) -> RevenueTally {
+    let buyers = PeopleSketch(row.buyers.try_into().unwrap_or_default());
+    RevenueTally { amounts: row.amounts, purchases: row.purchases, buyers }
+}
+
+pub(crate) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
+    let RevenueTally { amounts, purchases, buyers } = tally;
+    RevenueRow { format: FORMAT, amounts, purchases, buyers: buyers.0.into() }
+}
+
+/// Returns the key of a cell. With an empty label, it is the start of a day's keys.
+pub(crate) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
+    UsersRowKind::Tally.day_key(day, &cell.encode_to_vec())
+}
+
+/// Returns the cell of a key, with its day.
+pub(crate) fn key_to_cell(kind: UsersRowKind, key: &[u8]) -> Option<ListLabel> {
+    let (day, cell) = kind.read_day_part(key)?;
+    Some(ListLabel { day, ..ListLabel::decode(cell).ok()? })
+}
+
+/// Returns the key of a cell of the census. With an empty label, it is the start of a day's keys.
+pub(crate) fn census_key(day: u32, label: &CensusLabel) -> Vec<u8> {
+    UsersRowKind::Census.day_key(day, &label.encode_to_vec())
+}
+
+/// Returns the row of a cell of the census.
+pub fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
+    CensusRow {
+        format: FORMAT,
+        label: Some(label),
+        count: cell.count,
+        people: cell.people.0.into(),
+        moments: cell.values.iter().flat_map(|values| values.0).collect(),
+        items: cell.items.0.into_iter().collect(),
+    }
+}
+
+pub(crate) fn row_to_census(row: CensusRow) -> (CensusLabel, CensusCell) {
+    let moments = row.moments.as_chunks().0;
+    let cell = CensusCell {
+        count: row.count,
+        people: PeopleSketch(row.people.try_into().unwrap_or_default()),
+        values: std::array::from_fn(|at| {
+            MeanEstimate(moments.get(at).copied().unwrap_or_default())
+        }),
+        items: ItemSketch(row.items.into_iter().collect()),
+    };
+    (row.label.unwrap_or_default(), cell)
+}

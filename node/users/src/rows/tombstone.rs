@@ -1,0 +1,169 @@
+//! The tombstone of an erased user. It lets the group recognize data from before the erasure that arrives late.
+//!
+//! A command names the erasure that its proposer last saw, so no late command brings back the old data key.
+//! Requests made before the erasure change nothing. Events are dropped if they happened before it, or if their
+//! id was erased in the last two days.
+
+use bailiwick_core::ids::{EventId, UnixMillis};
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{PersonChange, TombstoneRow, WrappedKey};
+use bailiwick_raft::mutant::{Mutant, is_planted};
+use bailiwick_raft::types::LogVersion;
+
+use super::counters::day_of;
+use super::event::UserEvent;
+use super::outcome::CommandRefusal;
+use super::row_cipher::RowCipher;
+use super::schema::{FORMAT, UsersRowKind, mark_key};
+use crate::crypto::{DataKey, SealError, UserKey};
+
+/// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
+const MARKED_EVENT_AGE_MS_MAX: i64 = 2 * DAY_MS;
+
+/// Returns the key of a user's tombstone.
+pub(crate) fn tombstone_key(user: &UserKey) -> Vec<u8> {
+    UsersRowKind::Tombstone.user_row_key(user)
+}
+
+/// Returns the time at which a user without rows moved away. Before log version 13, a move shows only as an erasure
+/// that the user did not ask for.
+pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
+    let unwished_ms = row.wished_ms.filter(|ms| *ms != row.asked_ms).map(|_| row.asked_ms);
+    row.left_ms.or(unwished_ms).filter(|ms| *ms > 0).map(UnixMillis)
+}
+
+/// The record of a user's last erasure. It is empty for a user who was never erased.
+#[derive(Default)]
+pub(crate) struct ErasureRecord {
+    row: Option<TombstoneRow>,
+    /// The key for the marks of erased event ids; `None` once the marks are gone.
+    marks_key: Option<DataKey>,
+}
+
+impl ErasureRecord {
+    /// Creates the record from the tombstone's row, as of `now`.
+    pub(crate) fn from_row(
+        cipher: &RowCipher,
+        user: &UserKey,
+        row: Option<TombstoneRow>,
+        now: UnixMillis,
+    ) -> Result<Self, SealError> {
+        // INVARIANT: the key is unwrapped only while it is needed. Later, the epoch that wraps it may be gone.
+        let unexpired = row.as_ref().filter(|row| day_of(now) <= marks_day(row));
+        let wrapped = unexpired.and_then(|row| row.marks.as_ref());
+        let marks = wrapped.map(|wrapped| cipher.unwrap_marks_key(user, wrapped)).transpose()?;
+        Ok(Self { row, marks_key: marks })
+    }
+
+    pub(crate) fn row(&self) -> Option<&TombstoneRow> {
+        self.row.as_ref()
+    }
+
+    /// Returns the log index of the last erasure, or 0 if there was none. Commands name the epoch they were
+    /// built in.
+    pub(crate) fn erasure_epoch(&self) -> u64 {
+        self.row.as_ref().map_or(0, |row| row.life)
+    }
+
+    /// Refuses a command that was built in another erasure epoch. It may carry an erased key.
+    pub(crate) fn check_epoch(&self, change: &PersonChange) -> Result<(), CommandRefusal> {
+        if change.life == self.erasure_epoch() { Ok(()) } else { Err(CommandRefusal::erased()) }
+    }
+
+    /// Refuses a request that was made before the erasure.
+    pub(crate) fn check_not_erased_since(
+        &self,
+        asked_at: UnixMillis,
+    ) -> Result<(), CommandRefusal> {
+        if self.is_erased_after(asked_at) { Err(CommandRefusal::superseded()) } else { Ok(()) }
+    }
+
+    /// Returns whether the user asked for erasure later than `asked_at`. A request without a time does not
+    /// count as earlier.
+    pub(crate) fn is_erased_after(&self, asked_at: UnixMillis) -> bool {
+        asked_at.0 != 0 && self.row.as_ref().is_some_and(|row| asked_at.0 < row.asked_ms)
+    }
+
+    /// Returns whether an event is from before the erasure. `has` tells whether a row exists.
+    pub(crate) fn covers_event(
+        &self,
+        event: &UserEvent,
+        log_version: LogVersion,
+        has: impl Fn(&[u8]) -> bool,
+    ) -> bool {
+        let Some(row) = self.row.as_ref().filter(|_| !is_planted(Mutant::ReviveErased)) else {
+            return false;
+        };
+        let marks = || self.marks_key.as_ref().zip(marks_day(row));
+        // Marks of an erasure on the day before still exist, under a day of their own.
+        let marked = |(key, day): (&DataKey, u32)| {
+            let of = |day| has(&erased_event_mark_key(key, day, &event.id));
+            let before = day.checked_sub(1).filter(|_| log_version >= LogVersion::SECOND);
+            of(day) || before.is_some_and(of)
+        };
+        event.at.0 <= row.erased_ms || marks().is_some_and(marked)
+    }
+
+    /// Returns the key of the mark by which an event from before the erasure is recognized if it is sent again.
+    /// Returns `None` if there was no erasure, or if its marks have expired.
+    pub(crate) fn event_mark_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
+        let day = marks_day(self.row.as_ref()?)?;
+        self.marks_key.as_ref().map(|key| erased_event_mark_key(key, day, &event.id))
+    }
+}
+
+/// Returns the day under which the marks of erased event ids are stored: the day after the erasure. The marks
+/// are deleted with that day.
+fn marks_day(row: &TombstoneRow) -> Option<u32> {
+    day_of(UnixMillis(row.erased_ms))?.checked_add(1)
+}
+
+fn erased_event_mark_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
+    mark_key(day, &key.keyed_hash("erased event", &[id.as_str().as_bytes()]))
+}
+
+/// A tombstone that an erasure is about to write.
+pub(crate) struct PendingTombstone {
+    row: TombstoneRow,
+    marks_key: DataKey,
+}
+
+impl PendingTombstone {
+    /// Creates the tombstone. If the marks of a `previous` erasure still exist, new marks use the same key, so
+    /// that no mark is lost. Otherwise they use the `proposed` key.
+    pub(crate) fn new(
+        cipher: &RowCipher,
+        user: &UserKey,
+        previous: ErasureRecord,
+        (asked_at, erased_at): (UnixMillis, UnixMillis),
+        erasure_epoch: u64,
+        proposed: &WrappedKey,
+    ) -> Result<Self, SealError> {
+        let existing = previous.row.and_then(|row| row.marks).zip(previous.marks_key);
+        let (wrapped, marks) = match existing {
+            Some(existing) => existing,
+            None => (proposed.clone(), cipher.unwrap_marks_key(user, proposed)?),
+        };
+        let row = TombstoneRow {
+            format: FORMAT,
+            asked_ms: asked_at.0,
+            erased_ms: erased_at.0,
+            life: erasure_epoch,
+            marks: Some(wrapped),
+            ..TombstoneRow::default()
+        };
+        Ok(Self { row, marks_key: marks })
+    }
+
+    pub(crate) fn row(&self) -> &TombstoneRow {
+        &self.row
+    }
+
+    /// Returns the key of the mark by which an erased event is recognized if it is sent again. Returns `None`
+    /// if the event is too old for that.
+    pub(crate) fn event_mark_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
+        let recent = event.at.0 > self.row.erased_ms.saturating_sub(MARKED_EVENT_AGE_MS_MAX);
+        let day = marks_day(&self.row).filter(|_| recent)?;
+        Some(erased_event_mark_key(&self.marks_key, day, &event.id))
+    }
+}

@@ -1,0 +1,82 @@
+//! The marks of orders, and the revenue of purchases.
+
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::users_command::Change;
+use bailiwick_proto::store::{Expire, LineState, MarkedLine, OrdersChange, StoredSale};
+use bailiwick_proto::validate::UndoTarget;
+
+use super::*;
+use crate::BuyerCensus;
+
+fn line(number: u8, days_ago: u32) -> MarkedLine {
+    let day = (NOW.0 / DAY_MS) as u32 - days_ago;
+    MarkedLine { hash: vec![number; 16], day, state: LineState::Counted.into() }
+}
+
+/// Runs the scan of a later day, under a law that keeps events for 180 days. Returns the number of marks that stay.
+fn expire(replica: &mut UsersReplica, days: i64) -> usize {
+    let now = NOW.plus_ms(days * DAY_MS);
+    let limits = Expire {
+        counters_before_ms: now.0 - 180 * DAY_MS,
+        heads_before_ms: now.0,
+        ..Expire::default()
+    };
+    let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
+    replica.apply(replica.builder.expire(Expire { rows, ..limits }, now)).unwrap();
+    kinds(replica).iter().filter(|kind| **kind == UsersRowKind::OrderMark).count()
+}
+
+#[test]
+fn marks_expire_and_an_import_must_then_reach_further_back_to_count() {
+    let mut replica = UsersReplica::new();
+    let lines = vec![line(1, 300), line(2, 200), line(3, 0)];
+    let change = Change::Orders(OrdersChange { lines, buyers: Vec::new() });
+    replica.apply(replica.builder.encode_command(change, NOW)).unwrap();
+    assert_eq!(expire(&mut replica, 1), 3, "an import that broke off can go on");
+    assert_eq!(expire(&mut replica, 8), 1);
+    let asked = [line(1, 300), line(4, 250), line(5, 301), line(3, 0), line(6, 0)];
+    let states = read::read_line_states(&replica.reader(), &asked.each_ref()).unwrap();
+    let is_seen = Vec::from_iter(states.into_iter().map(|state| state != LineState::New));
+    assert_eq!(is_seen, [true, true, false, true, false]);
+    assert_eq!(expire(&mut replica, 182), 0);
+}
+
+#[test]
+fn an_import_proves_only_counts_that_have_both_sorts_of_buyers() {
+    let joint = |linked: usize, counted: usize, both: usize| {
+        let (mut census, tent) = (BuyerCensus::default(), [test_event("1", "tent", "purchase")]);
+        (0..linked).for_each(|_| census.add_user(&tent, &[]));
+        (0..counted).for_each(|_| census.add_user(&[], &tent));
+        (0..both).for_each(|_| census.add_user(&tent, &tent));
+        census.into_joint_buyers().first().map(|buyers| buyers.people)
+    };
+    assert_eq!([joint(1, 2, 0), joint(3, 0, 0), joint(0, 1, 1)], [Some(3), None, None]);
+}
+
+#[test]
+fn a_refund_from_a_file_finds_the_purchase_that_an_app_has_sent() {
+    let (mut replica, user) = (UsersReplica::new(), test_user_key("ann"));
+    let sale = StoredSale { price: 80.0, quantity: 1, currency: "EUR".into(), booked_day: Some(7) };
+    let bought = |id, days: i64| UserEvent {
+        at: NOW.plus_ms(-days * DAY_MS),
+        sale: Some(sale.clone()),
+        ..test_event(id, "tent", "purchase")
+    };
+    let refund = |is_by_order| UserEvent {
+        at: NOW.plus_ms(-3 * DAY_MS - 5000),
+        undo: Some(UndoTarget { kind: EventKind::Purchase, event: "import-1".parse().ok() }),
+        is_by_order,
+        ..test_event("undo-import-1", "tent", "undo")
+    };
+    let mut send = |events: &[UserEvent]| {
+        let (reader, counting) = (replica.reader(), CountingPolicy::Counted);
+        let command =
+            replica.builder.record_linked_events(&reader, &user, events, None, counting, NOW);
+        let refunds = replica.apply(command.unwrap()).unwrap().refunds;
+        Vec::from_iter(refunds.into_iter().map(|event| event.id))
+    };
+    send(&[bought("first", 3), bought("second", 1)]);
+    assert!(send(&[refund(false)]).is_empty());
+    assert_eq!(send(&[refund(true)]), ["first"]);
+    assert!(send(&[refund(true)]).is_empty(), "the other order is two days later");
+}

@@ -1,0 +1,356 @@
+//! Tests of the users that a domain may train on. Minors, users without consent and unknown users leave no trace.
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::pinned::LocalDomain;
+use bailiwick_core::policy::{
+    AgeAssurance, AgeBand, ApplicableLaw, Consent, GlobalPrivacyControl, PackFile, PackSet,
+    PackSource, PersonalizationToggle, Service, decide_with,
+};
+use bailiwick_learning::{
+    DomainUpdate, InteractionMatrix, ItemNumbering, TrainingOptions, TrainingRound, TrainingRun,
+};
+
+use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
+use crate::training::{DepartedUsers, DomainHistories, build_matrix, may_train_on};
+use crate::{
+    ConsentPatch, ConsentState, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent,
+};
+
+const PACKS: [&str; 4] = [
+    include_str!("../../../../deploy/policies/EU.toml"),
+    include_str!("../../../../deploy/policies/EU-DE.toml"),
+    include_str!("../../../../deploy/policies/US.toml"),
+    include_str!("../../../../deploy/policies/US-CA.2026.toml"),
+];
+
+/// An item that the run knows, and that nobody may be trained on.
+const SENSITIVE_ITEM: &str = "i19";
+
+fn packs() -> PackSet {
+    let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
+    PackSet::compile_lenient(PACKS.map(read)).0
+}
+
+fn facts(age_band: AgeBand) -> StoredRequestFacts {
+    StoredRequestFacts {
+        home: "EU-DE".parse().unwrap(),
+        location: "EU-DE".parse().unwrap(),
+        service: Service::General,
+        age_band,
+        age_assurance: AgeAssurance::Declared,
+        gpc: GlobalPrivacyControl::Absent,
+        stated_at: NOW,
+    }
+}
+
+/// Records six likes of a user, and the user's choices.
+fn add(
+    replica: &mut UsersReplica,
+    who: &str,
+    at: usize,
+    facts: Option<&StoredRequestFacts>,
+    chose: ConsentPatch,
+) {
+    let (reader, key) = (replica.reader(), test_user_key(who));
+    let command = replica.builder.put_consent(&reader, &key, chose, NOW).unwrap();
+    replica.apply(command).unwrap();
+    let like = |n: usize| {
+        test_event(&format!("{who}-{n}"), &format!("i{:02}", (at * 3 + n * n) % 20), "like")
+    };
+    let earlier = UnixMillis(NOW.0 - 1000);
+    let likes: Vec<_> = (0..6).map(|n| UserEvent { at: earlier, ..like(n) }).collect();
+    let command = replica
+        .builder
+        .record_linked_events(&reader, &key, &likes, facts, CountingPolicy::Counted, NOW)
+        .unwrap();
+    replica.apply(command).unwrap();
+}
+
+fn choice(consent: Consent) -> ConsentPatch {
+    ConsentPatch { consent: Some(consent), ..ConsentPatch::default() }
+}
+
+/// Thirty adults who consented.
+fn adults() -> UsersReplica {
+    let mut replica = UsersReplica::new();
+    for at in 0..30 {
+        let who = format!("adult-{at}");
+        add(&mut replica, &who, at, Some(&facts(AgeBand::Adult)), choice(Consent::Granted));
+    }
+    replica
+}
+
+fn read(replica: &UsersReplica) -> InteractionMatrix {
+    read_by(replica, packs(), None, None)
+}
+
+/// Reads the users that these packs allow. All sums together reveal `total_epsilon` about a user, and `departed`
+/// users left.
+fn read_by(
+    replica: &UsersReplica,
+    packs: PackSet,
+    total_epsilon: Option<f64>,
+    departed: Option<DepartedUsers<'_>>,
+) -> InteractionMatrix {
+    let numbering =
+        ItemNumbering::new((0..20).map(|n| format!("i{n:02}").parse().unwrap()).collect());
+    let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
+    let day = NOW.utc_date().unwrap().checked_add(jiff::Span::new().years(2)).unwrap();
+    let law = |home: &Jurisdiction| -> ApplicableLaw { packs.resolve_law(home, home, day) };
+    let permits = |person: &crate::TrainingProfile| {
+        may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
+    };
+    let people = DomainHistories::read_group(
+        (&replica.reader(), &replica.cipher, 1),
+        &local_domain,
+        &numbering,
+        &permits,
+        &|_, item| item.as_str() != SENSITIVE_ITEM,
+        departed,
+    )
+    .unwrap();
+    let people = people.into_users(departed).into_iter();
+    build_matrix(&numbering, people.map(|user| (user.tag, user.items))).unwrap()
+}
+
+fn share(people: &InteractionMatrix) -> DomainUpdate {
+    let options = TrainingOptions { dimensions: 16, ..TrainingOptions::default() };
+    let population = bailiwick_learning::PopulationStats { people: 30, pairs: 180 };
+    let training = TrainingRun::start(options, 20, population).unwrap();
+    let round: TrainingRound = training.next_round().unwrap();
+    round
+        .compute_update(people, training.contrastive_model(), &round.split_into_groups(people))
+        .unwrap()
+}
+
+#[test]
+fn who_may_not_be_learned_from_leaves_no_trace() {
+    let expected = share(&read(&adults()));
+    assert_eq!(expected.counts().people, 30.0, "the adults are there");
+
+    let mut replica = adults();
+    let adult = facts(AgeBand::Adult);
+    let off = ConsentPatch { toggle: Some(PersonalizationToggle::Off), ..choice(Consent::Granted) };
+    let abroad = StoredRequestFacts { home: "US-CA".parse().unwrap(), ..adult.clone() };
+    let unknown_place = StoredRequestFacts { home: "XX-YY".parse().unwrap(), ..adult.clone() };
+    let (teen, child) = (facts(AgeBand::SixteenSeventeen), facts(AgeBand::UpTo11));
+    let unknown = facts(AgeBand::Unknown);
+    let others = [
+        ("teen", Some(&teen), choice(Consent::Granted)),
+        ("child", Some(&child), choice(Consent::Parental)),
+        ("of-unknown-age", Some(&unknown), choice(Consent::None)),
+        ("never-asked", Some(&adult), choice(Consent::None)),
+        ("refused", Some(&adult), choice(Consent::Refused)),
+        ("withdrawn", Some(&adult), choice(Consent::Withdrawn)),
+        ("switched-off", Some(&adult), off),
+        ("visitor", Some(&abroad), choice(Consent::Granted)),
+        ("of-no-known-place", Some(&unknown_place), choice(Consent::Granted)),
+        ("of-before-facts-were-kept", None, choice(Consent::Granted)),
+    ];
+    for (at, (who, facts, chose)) in (50..).zip(others) {
+        add(&mut replica, who, at, facts, chose);
+        assert_eq!(share(&read(&replica)), expected, "{who} left a trace");
+    }
+
+    // The comparison finds a trace if there is one. The trace disappears with the consent.
+    add(&mut replica, "late", 7, Some(&adult), choice(Consent::Granted));
+    assert_ne!(share(&read(&replica)), expected, "a trace is not seen");
+    let (reader, late) = (replica.reader(), test_user_key("late"));
+    let gone = replica.builder.put_consent(&reader, &late, choice(Consent::Withdrawn), NOW);
+    replica.apply(gone.unwrap()).unwrap();
+    assert_eq!(share(&read(&replica)), expected, "withdrawn, and still learned from");
+}
+
+/// The served model is younger than the users, and they leave after it.
+const LEARNED_AT: UnixMillis = UnixMillis(NOW.0 + 100);
+const LEFT_AT: UnixMillis = UnixMillis(NOW.0 + 200);
+
+/// Two models must not differ only by the few users who withdrew between them.
+#[test]
+fn who_leaves_is_not_the_only_one_missing() {
+    let since = Some(LEARNED_AT);
+    let count = |replica: &UsersReplica, run: &[u8], since, least| {
+        read_by(
+            replica,
+            packs(),
+            None,
+            Some(DepartedUsers { model_learned_at: since, run, missing_users_min: least }),
+        )
+        .user_count()
+    };
+    let mut replica = adults();
+    assert_eq!(count(&replica, b"run", since, 10), 30, "nobody left");
+    let (reader, one) = (replica.reader(), test_user_key("adult-3"));
+    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
+    replica.apply(gone.unwrap()).unwrap();
+    assert_eq!(count(&replica, b"run", since, 10), 20, "nine others are missing too");
+    assert_eq!(count(&replica, b"run", since, 1), 29, "one is enough");
+    assert_eq!(count(&replica, b"run", since, 50), 0, "there are not so many");
+    assert_eq!(count(&replica, b"run", None, 10), 29, "there is no model before");
+    let later = Some(UnixMillis(NOW.0 + 500));
+    assert_eq!(count(&replica, b"run", later, 10), 29, "they left before it was learned");
+    let rows = |run: &[u8]| {
+        let departed = Some(DepartedUsers { model_learned_at: since, run, missing_users_min: 10 });
+        let people = read_by(&replica, packs(), None, departed);
+        people.tagged_rows().map(|(tag, _)| tag).collect::<Vec<_>>()
+    };
+    assert_eq!(rows(b"run"), rows(b"run"), "a session that begins anew leaves out the same");
+    assert_ne!(rows(b"run"), rows(b"other"), "each run leaves out others");
+}
+
+fn erase(replica: &mut UsersReplica, who: &str, receipt: u8, learnable: bool, at: UnixMillis) {
+    let wish = UserErasure {
+        receipt_hash: [receipt; 32],
+        holder_hash: [0; 32],
+        is_trainable: learnable,
+        ..UserErasure::default()
+    };
+    let command = replica.builder.erase_user(&test_user_key(who), &wish, at).unwrap();
+    replica.apply(command).unwrap();
+}
+
+/// A domain's update does not reveal that an erased user was ever there.
+#[test]
+fn who_is_erased_leaves_no_trace() {
+    let expected = share(&read(&adults()));
+    let mut replica = adults();
+    let adult = facts(AgeBand::Adult);
+    for (at, who) in [(7, "late"), (3, "later")] {
+        add(&mut replica, who, at, Some(&adult), choice(Consent::Granted));
+    }
+    assert_ne!(share(&read(&replica)), expected, "a trace is not seen");
+    erase(&mut replica, "late", 1, true, NOW);
+    assert_ne!(share(&read(&replica)), expected, "the other one is still there");
+    erase(&mut replica, "later", 2, true, NOW);
+    assert_eq!(share(&read(&replica)), expected, "erased, and still learned from");
+    // A user who returns counts with new events alone.
+    let (reader, late) = (replica.reader(), test_user_key("late"));
+    let after = NOW.plus_ms(1);
+    let command = replica.builder.put_consent(&reader, &late, choice(Consent::Granted), after);
+    replica.apply(command.unwrap()).unwrap();
+    assert_eq!(share(&read(&replica)), expected);
+}
+
+/// Two models do not reveal it either. Others are missing together with an erased user, as with one who withdrew.
+#[test]
+fn who_is_erased_is_not_the_only_one_missing() {
+    let since = Some(LEARNED_AT);
+    let count = |replica: &UsersReplica, since, least| {
+        read_by(
+            replica,
+            packs(),
+            None,
+            Some(DepartedUsers { model_learned_at: since, run: b"run", missing_users_min: least }),
+        )
+        .user_count()
+    };
+    let mut replica = adults();
+    erase(&mut replica, "nobody", 1, false, LEFT_AT);
+    assert_eq!(count(&replica, since, 10), 30, "who took nothing was in no model");
+    erase(&mut replica, "adult-3", 2, true, LEFT_AT);
+    assert_eq!(count(&replica, since, 10), 20, "nine others are missing too");
+    assert_eq!(count(&replica, since, 1), 29, "one is enough");
+    assert_eq!(count(&replica, None, 10), 29, "there is no model before");
+    assert_eq!(count(&replica, Some(LEFT_AT), 10), 29, "it was before the model was learned");
+    // Together with one user who withdrew, two are missing.
+    let (reader, one) = (replica.reader(), test_user_key("adult-4"));
+    let gone = replica.builder.put_consent(&reader, &one, choice(Consent::Withdrawn), LEFT_AT);
+    replica.apply(gone.unwrap()).unwrap();
+    assert_eq!(count(&replica, since, 10), 20, "eight others are missing too");
+    // A user who withdrew before the erasure may have been in the model. So others must be missing, but this user
+    // does not count towards the minimum.
+    let mut replica = adults();
+    erase(&mut replica, "adult-5", 3, false, LEFT_AT);
+    assert_eq!(count(&replica, since, 10), 19, "ten others are missing too");
+}
+
+/// If a pack bounds what sums reveal about a user, the user is in no sum that reveals more.
+#[test]
+fn a_pack_bounds_what_sums_tell() {
+    let bounded = PACKS[0].replace("[[limits]]", "[[limits]]\ndp_epsilon_max = 4.0");
+    assert_ne!(bounded, PACKS[0], "the pack has a table for it");
+    let read_packs = || {
+        let texts = [&bounded, PACKS[1], PACKS[2], PACKS[3]];
+        let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
+        PackSet::compile_lenient(texts.map(read)).0
+    };
+    let replica = adults();
+    let people = |total_epsilon| read_by(&replica, read_packs(), total_epsilon, None).user_count();
+    assert_eq!([people(Some(3.9)), people(Some(4.1)), people(None)], [30, 0, 0]);
+}
+
+/// A counter has no noise, so it reveals more about a user than any bound allows.
+#[test]
+fn a_pack_bounds_what_popularity_tells() {
+    let bounded = PACKS[0].replace("[[limits]]", "[[limits]]\ndp_epsilon_max = 4.0");
+    let counting = |text: &str| {
+        let texts = [text, PACKS[1], PACKS[2], PACKS[3]];
+        let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
+        let (packs, _) = PackSet::compile_lenient(texts.map(read));
+        let home = "EU-DE".parse().unwrap();
+        let law = packs.resolve_law(&home, &home, NOW.utc_date().unwrap());
+        let asking = facts(AgeBand::Adult).to_request_facts(&ConsentState::default());
+        CountingPolicy::from_decision(&decide_with(&law, &asking))
+    };
+    assert_eq!(counting(PACKS[0]), CountingPolicy::Counted);
+    assert_eq!(counting(&bounded), CountingPolicy::Uncounted);
+}
+
+/// Disliked items do not count as taken, and the newest items of a user count.
+#[test]
+fn a_person_counts_with_what_they_liked_and_within_bounds() {
+    let mut replica = UsersReplica::new();
+    let adult = facts(AgeBand::Adult);
+    add(&mut replica, "anna", 0, Some(&adult), choice(Consent::Granted));
+    let dislike = [
+        test_event("d", "i04", "dislike"),
+        test_event("v", "i09", "view"),
+        test_event("s", SENSITIVE_ITEM, "like"),
+    ];
+    replica.record_events("anna", &dislike);
+    let people = read(&replica);
+    assert_eq!(people.rows().collect::<Vec<_>>(), [&[0, 1, 5, 9, 16]]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_person_with_100_000_events_counts_once_for_each_item() {
+    let (mut replica, adult) = (adults(), facts(AgeBand::Adult));
+    add(&mut replica, "busy", 0, Some(&adult), choice(Consent::Granted));
+    for batch in 0..100 {
+        let view =
+            |n: usize| test_event(&format!("{batch}-{n}"), &format!("i{:02}", n % 19), "view");
+        replica.record_events("busy", &(0..1000).map(view).collect::<Vec<_>>());
+    }
+    let people = read(&replica);
+    assert_eq!((people.user_count(), people.rows().map(<[u32]>::len).max()), (31, Some(19)));
+    assert_eq!(share(&people).counts().people, 31.0);
+}
+
+/// Stored request facts are sealed like all personal data.
+#[test]
+fn facts_are_kept_sealed_and_once() {
+    let mut replica = UsersReplica::new();
+    let adult = facts(AgeBand::Adult);
+    add(&mut replica, "anna", 0, Some(&adult), choice(Consent::Granted));
+    let rows = replica.all_rows();
+    assert!(rows.iter().all(|row| !row.value.windows(5).any(|part| part == b"EU-DE")));
+    let (reader, anna) = (replica.reader(), test_user_key("anna"));
+    let again = [test_event("again", "i01", "like")];
+    let command = replica.builder.record_linked_events(
+        &reader,
+        &anna,
+        &again,
+        Some(&adult),
+        CountingPolicy::Counted,
+        NOW,
+    );
+    let bytes = unpin_bytes(command.unwrap());
+    assert!(!bytes.windows(5).any(|part| part == b"EU-DE"));
+    replica.apply_raw(&bytes);
+    let found = crate::read::read_known_user(&replica.reader(), &replica.cipher, &anna).unwrap();
+    let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
+    assert_eq!(found.into_local(&local_domain).unwrap().facts, Some(adult));
+}

@@ -1,0 +1,264 @@
+//! Chooses the users that a domain trains on, and reads their items.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::hash::sha256_of;
+use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
+use bailiwick_core::pinned::{LocalDomain, PinnedError};
+use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
+use bailiwick_core::rng::CounterRng;
+use bailiwick_learning::{
+    InteractionMatrix, ItemNumbering, LearningError, TimedHistory, TrainingOptions,
+};
+use bailiwick_proto::store::ErasedLearning;
+
+use crate::crypto::UserKey;
+use crate::read::{ErasureCounts, RowReader, ScannedUser, UserReadError, UserScan};
+use crate::{RowCipher, TrainingProfile, UserProfile, read};
+
+/// The most interactions that lists and training hold in memory. A larger domain learns from a sample of its users.
+const INTERACTIONS_MAX: usize = 4_000_000;
+
+/// The reason why users could not be read. An error never counts as a domain without users.
+#[derive(Debug, thiserror::Error)]
+pub enum TrainingDataError {
+    /// A row could not be read.
+    #[error(transparent)]
+    Read(#[from] UserReadError),
+    /// The rows belong to another domain.
+    #[error(transparent)]
+    Pin(#[from] PinnedError),
+    /// An item has a number that is not in the run.
+    #[error(transparent)]
+    Learning(#[from] LearningError),
+}
+
+impl TrainingDataError {
+    /// The error class.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Read(error) => error.kind(),
+            Self::Pin(_) => ErrorKind::Refused,
+            Self::Learning(error) => error.kind(),
+        }
+    }
+}
+
+/// Returns whether a user may be trained on now. The user must be an adult, and this domain must be the user's home.
+/// The packs in force and the user's own choices must allow storing events linked to the user here. Otherwise no
+/// event of the user counts, not even one stored while this was allowed.
+///
+/// A pack can bound what sums reveal about a user. Then `total_epsilon`, which all sums together reveal, must be
+/// within the bound. `None` means that the sums have no noise and reveal more than any bound allows.
+#[must_use]
+pub fn may_train_on(
+    law: &ApplicableLaw,
+    person: &TrainingProfile,
+    local_domain: &LocalDomain,
+    total_epsilon: Option<f64>,
+) -> bool {
+    let decision = decide_with(law, &person.facts.to_request_facts(&person.consent));
+    law.home.domain.as_ref() == Some(local_domain.domain())
+        && person.consent.left_at.is_none()
+        && decision.event_placement == EventPlacement::Linked(local_domain.domain().clone())
+        && decision.trace.age >= ADULT_AGE
+        && !decision.trace.terms.has_age_rule
+        && decision
+            .epsilon_max()
+            .is_none_or(|most| total_epsilon.is_some_and(|epsilon| epsilon <= most))
+}
+
+/// Users who withdrew or were erased since the served model was learned. The difference between two models would
+/// reveal these few. So the next model leaves out others too, until `missing_users_min` users are missing together.
+#[derive(Debug, Clone, Copy)]
+pub struct DepartedUsers<'a> {
+    /// Time at which the served model was learned. `None` if there is no model to compare with.
+    pub model_learned_at: Option<UnixMillis>,
+    /// Id of the run. It seeds the draws that choose the others to leave out.
+    pub run: &'a [u8],
+    /// Minimum number of users who must be missing together.
+    pub missing_users_min: u32,
+}
+
+impl DepartedUsers<'_> {
+    /// Returns whether a user who may not be trained on now could have been in the served model.
+    fn weigh_user(&self, person: &TrainingProfile) -> ErasedLearning {
+        let taken = !person.profile.explicit.is_empty() || !person.profile.behavior.is_empty();
+        let since =
+            self.model_learned_at.filter(|since| taken && person.consent.changed_at > *since);
+        since.map_or(ErasedLearning::No, |at| {
+            read::weigh_departure(person.role, person.created_at, at)
+        })
+    }
+
+    /// The number of other users to leave out, besides those who left and those who were erased. Users who may not
+    /// have been in the model do not count towards the minimum. But others must still be left out with them.
+    fn count_to_exclude(&self, gone: ErasureCounts) -> usize {
+        let sure = gone.trained_on;
+        let anybody = sure > 0 || gone.maybe_trained_on > 0;
+        let missing = if anybody { self.missing_users_min.saturating_sub(sure) } else { 0 };
+        usize::try_from(missing).unwrap_or(usize::MAX)
+    }
+
+    fn draw_hash(&self, tag: u64) -> [u8; 32] {
+        let parts = [self.run, &tag.to_be_bytes()].concat();
+        sha256_of(&parts)
+    }
+}
+
+/// The items of one user. They are personal data, so there is no `Debug`.
+pub struct UserHistory {
+    /// The seed of the user's draws.
+    pub tag: u64,
+    /// The user's home.
+    pub home: Jurisdiction,
+    /// The numbers of the items, oldest first.
+    pub items: Vec<u32>,
+    /// The time at which the user last took each of them.
+    pub times: Vec<UnixMillis>,
+    /// The items that the user bought, each with the time of its last purchase, oldest first.
+    pub purchases: Vec<(UnixMillis, u32)>,
+}
+
+impl UserHistory {
+    /// Returns the items with their times.
+    pub fn timed(&self) -> TimedHistory<'_> {
+        TimedHistory { items: &self.items, times: &self.times }
+    }
+}
+
+/// The users of some groups who may be learned from, and the number of those who have gone since the served model.
+#[derive(Default)]
+pub struct DomainHistories {
+    kept: Vec<UserHistory>,
+    gone: ErasureCounts,
+}
+
+impl DomainHistories {
+    /// Reads the users of one of `group_count` groups, with their items as numbers of the run. Only users that `permits`
+    /// accepts are included, with the items that `permits_item` accepts. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
+    pub fn read_group(
+        (reader, cipher, group_count): (&RowReader, &RowCipher, usize),
+        local_domain: &LocalDomain,
+        numbering: &ItemNumbering,
+        permits: &dyn Fn(&TrainingProfile) -> bool,
+        permits_item: &dyn Fn(&TrainingProfile, &ItemId) -> bool,
+        departed: Option<DepartedUsers<'_>>,
+    ) -> Result<Self, TrainingDataError> {
+        let mut found = Self::default();
+        if let Some(since) = departed.and_then(|departed| departed.model_learned_at) {
+            found.gone = read::count_erased_since(reader, since)?;
+        }
+        let (mut scan, mut interactions) = (UserScan::new(reader, cipher, None), 0);
+        while interactions < INTERACTIONS_MAX / group_count
+            && let Some((key, person)) =
+                scan.read_next(ScannedUser::into_training_profile).map_err(UserReadError::from)?
+        {
+            let Some(person) = &person else { continue };
+            let person = person.get_local(local_domain)?;
+            if permits(person) {
+                let find_number = |item: &ItemId| {
+                    numbering.number_of(item).filter(|_| permits_item(person, item))
+                };
+                let (times, items): (_, Vec<_>) =
+                    liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();
+                let bought = person.profile.behavior.iter();
+                let mut purchases = Vec::from_iter(
+                    bought.filter_map(|own| Some((own.bought_at?, find_number(&own.item)?))),
+                );
+                purchases.sort_unstable();
+                interactions += items.len().max(1);
+                found.kept.push(UserHistory {
+                    purchases,
+                    tag: user_tag(&key),
+                    home: person.facts.home.clone(),
+                    items,
+                    times,
+                });
+            } else if let Some(departed) = departed {
+                found.gone.count_user(departed.weigh_user(person));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Adds the users of another group.
+    pub fn add_group(&mut self, other: Self) {
+        self.kept.extend(other.kept);
+        let ErasureCounts { trained_on, maybe_trained_on } = &mut self.gone;
+        *trained_on = trained_on.saturating_add(other.gone.trained_on);
+        *maybe_trained_on = maybe_trained_on.saturating_add(other.gone.maybe_trained_on);
+    }
+
+    /// Returns the users, without those who must be missing beside the departed ones.
+    #[must_use]
+    pub fn into_users(mut self, departed: Option<DepartedUsers<'_>>) -> Vec<UserHistory> {
+        if let Some(departed) = departed {
+            let others = departed.count_to_exclude(self.gone);
+            exclude_random_users(&mut self.kept, &departed, others);
+        }
+        self.kept
+    }
+}
+
+/// Leaves out `others` users, chosen by the run's draws. The rest keep their order.
+fn exclude_random_users(kept: &mut Vec<UserHistory>, departed: &DepartedUsers<'_>, others: usize) {
+    if others == 0 {
+        return;
+    }
+    let mut draws: Vec<_> = kept.iter().map(|user| departed.draw_hash(user.tag)).collect();
+    draws.sort_unstable();
+    match draws.get(others) {
+        Some(first_kept) => kept.retain(|user| departed.draw_hash(user.tag) >= *first_kept),
+        None => kept.clear(),
+    }
+}
+
+/// The tag that seeds a user's draws. It is a part of the keyed hash that stands for the user, and stays at home too.
+fn user_tag(person: &UserKey) -> u64 {
+    person.as_bytes().iter().take(8).fold(0, |tag, &byte| tag << 8 | u64::from(byte))
+}
+
+/// The items that a user liked or used, oldest first, without those that the user dislikes. The user's `tag`
+/// shuffles the items of one moment, or lists would learn the order of ids.
+fn liked_items(
+    profile: &UserProfile,
+    tag: u64,
+    find_number: impl Fn(&ItemId) -> Option<u32>,
+) -> Vec<(UnixMillis, u32)> {
+    let disliked: BTreeSet<&ItemId> =
+        profile.explicit.iter().filter(|touch| touch.weight < 0.0).map(|t| &t.item).collect();
+    let mut newest = BTreeMap::new();
+    for touch in profile.explicit.iter().chain(&profile.behavior) {
+        if touch.weight > 0.0
+            && !disliked.contains(&touch.item)
+            && let Some(number) = find_number(&touch.item)
+        {
+            let (at, _) = newest.entry(number).or_insert((touch.at, &touch.item));
+            *at = touch.at.max(*at);
+        }
+    }
+    let mut taken = Vec::from_iter(newest);
+    let draw = |item: &ItemId| CounterRng::new(tag).draw_u64(item.stable_hash());
+    taken.sort_by_cached_key(|(_, (at, item))| (*at, draw(item)));
+    taken.into_iter().map(|(number, (at, _))| (at, number)).collect()
+}
+
+/// Builds the matrix of users with these tags and items.
+///
+/// # Errors
+/// [`TrainingDataError::Learning`] if an item is not in `numbering`.
+pub fn build_matrix(
+    numbering: &ItemNumbering,
+    users: impl IntoIterator<Item = (u64, Vec<u32>)>,
+) -> Result<InteractionMatrix, TrainingDataError> {
+    let (mut matrix, most) =
+        (InteractionMatrix::new(numbering.len()), TrainingOptions::default().person_items_max);
+    users.into_iter().try_for_each(|(tag, items)| matrix.push_with_tag(tag, &items, most))?;
+    Ok(matrix)
+}
