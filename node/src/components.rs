@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bailiwick_net::Mesh;
+use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::event_buffer::EventBuffer;
 
-use crate::catalog::ItemCatalog;
 use crate::cluster::{ControlClient, PeerStatuses, RaftGroups};
 use crate::control::ControlState;
 use crate::domain_order::DomainOrder;
@@ -13,7 +13,7 @@ use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::machine::LocalMachine;
 use crate::proofs::RefusalCounters;
-use crate::recommend::PageKey;
+use crate::service::recommend::page_key::PageKey;
 use crate::service::{RevisionTracker, ServiceContext, UserAccess};
 
 /// The parts of a running node that services and background tasks share.
@@ -41,7 +41,7 @@ pub struct NodeComponents {
     /// Revisions of this node's groups.
     pub revisions: Arc<RevisionTracker>,
     /// Seals the tokens of pages.
-    pub page_key: PageKey,
+    pub(crate) page_key: PageKey,
     /// Events whose group lacks a quorum.
     pub event_buffer: Arc<EventBuffer>,
     /// Training, and the models that it makes.

@@ -2,8 +2,7 @@
 
 pub mod authority;
 pub mod backup;
-pub mod blobs;
-pub mod catalog;
+pub mod blob_transfer;
 pub mod cluster;
 mod components;
 pub mod config;
@@ -14,12 +13,10 @@ pub mod index_sync;
 pub mod learning;
 pub mod machine;
 mod metrics;
-pub mod models;
 pub mod operations;
 pub mod peer_rpc;
 pub(crate) mod policy;
 pub mod proofs;
-pub mod recommend;
 pub mod service;
 pub mod shards;
 pub mod start;

@@ -3,3 +3,4 @@
 pub mod data_sets;
 pub mod disk;
 pub mod network;
+pub mod replica;

@@ -17,9 +17,9 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::SlateObjectives;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_ledger::default_packs;
-use bailiwick_node::catalog::{CatalogView, ItemCatalog};
-use bailiwick_node::models::tune_index;
-use bailiwick_node::recommend::{
+use bailiwick_node_ranking::catalog::{CatalogView, ItemCatalog};
+use bailiwick_node_ranking::models::tune_index;
+use bailiwick_node_ranking::recommend::{
     PastInteraction, RecommendationInput, UserHistory, recommend_items,
 };
 use bailiwick_proto::v1;
@@ -342,8 +342,8 @@ impl SlateRequest {
     /// Builds a slate and returns its number of items.
     fn count_slate_items(&self, catalog: &CatalogView<'_>, user: &SyntheticUser) -> usize {
         let request = RecommendationInput {
-            disclosure: bailiwick_node::recommend::HistoryDisclosure::Named,
-            shown: bailiwick_node::recommend::ShownItems::NONE,
+            disclosure: bailiwick_node_ranking::recommend::HistoryDisclosure::Named,
+            shown: bailiwick_node_ranking::recommend::ShownItems::NONE,
             decision: &self.decision,
             query: &self.query,
             now: UnixMillis(1),

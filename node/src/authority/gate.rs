@@ -22,14 +22,13 @@ use prost::Message as _;
 
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
 use super::sender::{KnownMember, check_sender};
-use crate::catalog::{check_catalog_proposal, decode_catalog_command, domain_keys};
 use crate::cluster::{RaftGroup, RaftGroups};
 use crate::control::{
     ControlKey, ControlState, SnapshotAudit, check_control_proposal, decode_control_command,
     domain_key_row,
 };
 use crate::environment::Clock;
-use crate::proofs::{DomainKeyRow, RefusalCounters, RefusalKind};
+use crate::proofs::{CatalogRules, DomainKeyRow, RefusalCounters, RefusalKind};
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -38,6 +37,7 @@ pub struct MessageGate {
     trust: SharedTrust,
     control: Arc<ControlState>,
     refusals: Arc<RefusalCounters>,
+    catalog: CatalogRules,
     clock: Clock,
 }
 
@@ -48,9 +48,10 @@ impl MessageGate {
         trust: SharedTrust,
         control: Arc<ControlState>,
         refusals: Arc<RefusalCounters>,
+        catalog: CatalogRules,
         clock: Clock,
     ) -> Self {
-        Self { trust, control, refusals, clock }
+        Self { trust, control, refusals, catalog, clock }
     }
 
     /// Refuses a peer whose data are those of another cluster with the same certificates. 0 is no cluster yet.
@@ -182,7 +183,7 @@ impl MessageGate {
 
     fn check_content(&self, group: &GroupId, command: &[u8]) -> Result<(), CommandFault> {
         if *group != GroupId::Control {
-            return Ok(decode_catalog_command(command).map(drop)?);
+            return Ok((self.catalog.check_command)(command)?);
         }
         match decode_control_command(command)? {
             (Change::Statement(statement), _) => self.check_joining_key(&statement),
@@ -214,7 +215,7 @@ impl MessageGate {
     ) -> Result<(), Failure> {
         let checked = match group {
             GroupId::Control => check_control_proposal(from, command, &self.control.view()),
-            GroupId::Catalog(_) => check_catalog_proposal(&from.name, command),
+            GroupId::Catalog(_) => (self.catalog.check_proposal)(&from.name, command),
             GroupId::Users { .. } => return Ok(()),
         };
         let checked = checked.and_then(|()| {
@@ -241,7 +242,7 @@ impl MessageGate {
     ) -> Result<&'a [u8], Failure> {
         let has_proofs = LogVersion::of_membership(meta.last_membership.membership())
             >= LogVersion::FOURTH
-            || has_domain_keys(group);
+            || has_domain_keys(group, &self.catalog);
         if group.id().pinned_to().is_some() || !has_proofs {
             return Ok(header);
         }
@@ -286,7 +287,7 @@ impl MessageGate {
         }
         let mut audit = (*group.id() == GroupId::Control).then(|| SnapshotAudit::new(&own_ledger));
         group.state_machine().inspect_snapshot(snapshot, |row| -> AuditResult {
-            if let Some(domain) = find_key_domain(group.id(), row) {
+            if let Some(domain) = find_key_domain(group.id(), row, &self.catalog) {
                 self.check_key(domain, &row.value)?;
             } else if let Some(audit) = &mut audit {
                 audit.add_row(row)?.iter().try_for_each(|new| self.check_joining_key(new))?;
@@ -298,10 +299,10 @@ impl MessageGate {
 }
 
 /// Returns whether a domain has ever proven a command to this replica of a wide group.
-fn has_domain_keys(group: &RaftGroup) -> bool {
+fn has_domain_keys(group: &RaftGroup, catalog: &CatalogRules) -> bool {
     let key_rows: &[DomainKeyRow] = match group.id() {
         GroupId::Control => &[domain_key_row],
-        GroupId::Catalog(_) => &domain_keys::KEY_ROWS,
+        GroupId::Catalog(_) => catalog.key_rows,
         GroupId::Users { .. } => &[],
     };
     let is_empty = |prefix: &[u8]| {
@@ -311,9 +312,13 @@ fn has_domain_keys(group: &RaftGroup) -> bool {
 }
 
 /// Returns the domain whose key a row of a wide group holds.
-fn find_key_domain<'a>(group: &GroupId, row: &'a KeyValue) -> Option<&'a str> {
+fn find_key_domain<'a>(
+    group: &GroupId,
+    row: &'a KeyValue,
+    catalog: &CatalogRules,
+) -> Option<&'a str> {
     match (group, ControlKey::from_bytes(&row.key)) {
-        (GroupId::Catalog(_), _) => domain_keys::find_key_domain(row),
+        (GroupId::Catalog(_), _) => (catalog.find_key_domain)(row),
         (GroupId::Control, Some(ControlKey::DomainKey(domain))) => Some(domain),
         _ => None,
     }

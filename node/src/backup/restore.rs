@@ -35,7 +35,8 @@ use super::{BackupError, BackupReader};
 use crate::cluster::TERM_JUMP;
 use crate::config::NodeConfig;
 use crate::control::ControlState;
-use crate::start::replicas::{build_wide_machine, open_group};
+use crate::start::replicas::open_group;
+use crate::start::wide_machine::WideViews;
 
 /// More entries than a group takes between two copies of its log.
 const INDEX_JUMP: u64 = 1 << 24;
@@ -213,10 +214,8 @@ impl NodeRestore {
                 UsersMachine::new(cipher.into(), Arc::default())
                     .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter)),
             ),
-            Err(_) => build_wide_machine(
-                group,
-                (Arc::clone(&self.control), Arc::default(), Arc::default()),
-            ),
+            Err(_) => WideViews { control: Arc::clone(&self.control), ..WideViews::default() }
+                .build_machine(group),
         };
         let opened = open_group(
             &self.log,

@@ -288,15 +288,18 @@ impl ControlView {
 
 #[cfg(test)]
 mod tests {
+    use bailiwick_core::ids::GroupId;
+    use bailiwick_testkit::replica::BareReplica;
+
     use super::*;
-    use crate::catalog::testing::unreadable_group;
 
     /// A node without some of the packs would decide by the others.
     #[test]
     fn a_view_stays_whole_when_its_rows_can_t_be_read() {
         let state = ControlState::default();
         let before = state.view();
-        assert!(state.reload(&unreadable_group("control"), 2).is_err());
+        let reader = BareReplica::new(&GroupId::Control).into_broken_reader();
+        assert!(state.reload(&reader, 2).is_err());
         assert!(Arc::ptr_eq(&state.view(), &before));
     }
 }

@@ -6,8 +6,6 @@
 //! ```
 
 mod counts;
-mod error;
-mod file;
 mod plan;
 mod task;
 
@@ -16,11 +14,12 @@ use std::sync::Arc;
 use bailiwick_net::{AnySender, FrameReceiver};
 
 pub use counts::{GenerationCounters, GenerationEvent};
-pub use error::GenerationError;
 pub use task::maintain_index;
 
-use crate::blobs::{BlobStore, BlobTransfer};
-use crate::catalog::ItemCatalog;
+use bailiwick_node_ranking::blobs::BlobStore;
+use bailiwick_node_ranking::catalog::ItemCatalog;
+
+use crate::blob_transfer::BlobTransfer;
 use crate::cluster::RaftGroups;
 
 /// Keeps a node's item index in step with the cluster.
@@ -45,6 +44,3 @@ impl IndexSync {
         self.blob_transfer.serve_blob(&self.blob_store, |_| true, tx, rx).await;
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -10,6 +10,10 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeName};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::RpcMethod;
+use bailiwick_node_ranking::blobs::BlobId;
+use bailiwick_node_ranking::catalog::generation::GenerationError;
+use bailiwick_node_ranking::catalog::{FORMAT, generation};
+use bailiwick_node_ranking::models::tune_index;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, GenerationManifest, NameGeneration};
@@ -17,11 +21,8 @@ use prost::Message as _;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::plan::{self, AttemptOutcome, IndexStatus, PublishedGeneration, SyncAction};
-use super::{GenerationError, GenerationEvent, IndexSync, file};
-use crate::blobs::BlobId;
-use crate::catalog::FORMAT;
+use super::{GenerationEvent, IndexSync};
 use crate::cluster::RaftGroup;
-use crate::models::tune_index;
 
 /// The time between two checks of the index.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -201,7 +202,7 @@ impl IndexSync {
         let path = self.blob_store.blob_path(&content.sha256);
         let (this, index, published) = (Arc::clone(self), Arc::clone(index), Arc::clone(published));
         let imported = tasks.spawn_blocking("adopt", move || {
-            file::import_generation_file(&this.catalog, &index, &published, &path)
+            generation::import_generation_file(&this.catalog, &index, &published, &path)
         });
         let merged = imported.join().await.map_err(|_| GenerationError::TaskFailed)??;
         Ok((event, merged))
@@ -274,7 +275,7 @@ impl IndexSync {
             .ok_or(GenerationError::LeadershipLost)?;
         let (this, writing) = (Arc::clone(self), Arc::clone(index));
         let written = tasks.spawn_blocking("generation", move || {
-            file::write_generation_file(
+            generation::write_generation_file(
                 &this.catalog,
                 &writing,
                 &merged,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_node_ranking::models::store::model_blob_id;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::ModelManifest;
@@ -16,7 +17,6 @@ use prost::Message as _;
 use crate::control::list_manifests;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};
-use crate::models::store::model_blob_id;
 
 /// Time that a peer has to fetch a model.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);

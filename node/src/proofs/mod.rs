@@ -3,6 +3,7 @@
 //! A group's state keeps the key of each domain, from the first command that the domain signed there. No replica takes
 //! such a command into its log unless the key is that of `trust.toml`.
 
+mod catalog;
 mod refusals;
 
 use bailiwick_core::ids::{DomainId, GroupId};
@@ -10,10 +11,11 @@ use bailiwick_ledger::{LedgerRefusal, ProvenBytes};
 use bailiwick_raft::store::machine::{CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
 
+pub use catalog::{CatalogRules, ProofCheckingMachine};
 pub use refusals::{RefusalCounters, RefusalKind};
 
 /// The function that names a group's row for a domain's key. For an empty name, it gives the prefix of all such rows.
-pub(crate) type DomainKeyRow = fn(&str) -> Vec<u8>;
+pub type DomainKeyRow = fn(&str) -> Vec<u8>;
 
 /// Returns the part of a command that may be applied, and the domain that signed it.
 pub(crate) fn open_proven_command<'a>(

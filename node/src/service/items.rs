@@ -8,6 +8,8 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::{DomainSigner, LedgerRefusal};
+use bailiwick_node_ranking::catalog;
+use bailiwick_node_ranking::catalog::{NO_SUCH_ITEM, read};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
@@ -25,7 +27,6 @@ use tonic::{Request, Response, Streaming};
 
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
-use crate::catalog::{self, NO_SUCH_ITEM, read};
 use crate::cluster::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
 
 const LOST_LIMIT: &str =

@@ -16,7 +16,7 @@ mod log_decision;
 mod moving;
 mod named_rows;
 mod peer_calls;
-mod recommend;
+pub(crate) mod recommend;
 mod remote_domain;
 mod report;
 mod server_keys;

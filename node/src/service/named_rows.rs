@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::NamedRowRow;
 use bailiwick_proto::store::catalog_command::Change;
@@ -16,7 +17,6 @@ use tonic::{Request, Response};
 use super::CatalogService;
 use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
-use crate::catalog::{FORMAT, read};
 
 #[tonic::async_trait]
 impl Rows for CatalogService {

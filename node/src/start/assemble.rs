@@ -5,6 +5,9 @@ use std::sync::Arc;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
+use bailiwick_node_ranking::blobs::BlobStore;
+use bailiwick_node_ranking::models::ModelStore;
+use bailiwick_node_ranking::recommend::PopularityCache;
 use bailiwick_node_users::consent_receipt::ReceiptSigner;
 use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
 use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
@@ -18,7 +21,7 @@ use super::NodeServices;
 use super::error::StartError;
 use super::groups::{DerivedViews, RunningGroups, StartContext};
 use crate::backup::{BackupStore, BackupWriter};
-use crate::blobs::{BlobStore, BlobTransfer};
+use crate::blob_transfer::BlobTransfer;
 use crate::cluster::{
     ClockMonitor, ControlClient, HolderPlanner, PeerStatuses, RaftGroup, RaftGroups,
 };
@@ -29,10 +32,9 @@ use crate::environment::Environment;
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers};
-use crate::models::ModelStore;
 use crate::operations::OperatorService;
 use crate::policy::PolicyResolver;
-use crate::recommend::{PageKey, PopularityCache};
+use crate::service::recommend::page_key::PageKey;
 use crate::service::{
     AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,
     ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,

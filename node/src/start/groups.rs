@@ -10,6 +10,7 @@ use bailiwick_auth::TokenVerifier;
 use bailiwick_base::{TaskSupervisor, durable};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
+use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::keys::receipt_public_key;
 use bailiwick_node_users::crypto::{KeyRing, SecretKey};
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, add_member};
@@ -25,8 +26,8 @@ use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 use super::assemble::ServiceKeys;
 use super::error::StartError;
 use super::replicas::{OpenedGroup, ReplicaHost};
+use super::wide_machine::CATALOG_RULES;
 use crate::authority::MessageGate;
-use crate::catalog::ItemCatalog;
 use crate::cluster::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
@@ -167,6 +168,7 @@ impl StartContext<'_> {
             self.machine.trust.clone(),
             Arc::clone(&control),
             Arc::clone(&refusals),
+            CATALOG_RULES,
             clock,
         );
         Ok(DerivedViews {

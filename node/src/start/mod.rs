@@ -17,6 +17,7 @@ mod registration;
 pub(crate) mod replicas;
 mod routes;
 mod tasks;
+pub mod wide_machine;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

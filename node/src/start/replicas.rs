@@ -22,13 +22,12 @@ use bailiwick_raft::wal::WriteAheadLog;
 
 use super::error::StartError;
 use super::groups::DerivedViews;
-use crate::catalog::{CatalogMachine, ItemCatalog, ProofCheckingMachine};
+use super::wide_machine::WideViews;
 use crate::cluster::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
-use crate::control::{ControlMachine, ControlState, check_command_version};
+use crate::control::check_command_version;
 use crate::environment::Environment;
 use crate::machine::LocalMachine;
 use crate::peer_rpc::PeerNetworkFactory;
-use crate::proofs::RefusalCounters;
 
 /// A group before its Raft runs.
 pub(crate) struct OpenedGroup {
@@ -70,7 +69,7 @@ impl ReplicaHost {
         let DerivedViews { control, catalog, refusals, .. } = self.derived.clone();
         let machine = match self.find_users_views(&id) {
             Some((cipher, popularity)) => Arc::new(UsersMachine::new(cipher, popularity)),
-            None => build_wide_machine(&id, (control, catalog, refusals)),
+            None => WideViews { control, catalog, refusals }.build_machine(&id),
         };
         let Environment { log_version, offload, .. } = self.environment;
         self.run_blocking(move |host| {
@@ -168,21 +167,6 @@ impl ReplicaHost {
         GroupLog::new(self.log.clone(), id.clone(), check).remove_group().await?;
         let id = id.clone();
         self.run_blocking(move |host| Ok(host.store.remove_group(&id)?)).await
-    }
-}
-
-/// Builds the state machine of a group that spans domains.
-pub(crate) fn build_wide_machine(
-    id: &GroupId,
-    (control, catalog, refusals): (Arc<ControlState>, Arc<ItemCatalog>, Arc<RefusalCounters>),
-) -> Arc<dyn StateMachine> {
-    match id {
-        GroupId::Control => Arc::new(ControlMachine::new(control, refusals)),
-        _ => Arc::new(ProofCheckingMachine {
-            group: id.clone(),
-            catalog: CatalogMachine::new(catalog),
-            refusals,
-        }),
     }
 }
 

@@ -4,12 +4,9 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
-use bailiwick_raft::store::group::{AppliedUpdate, GroupStore};
-use bailiwick_raft::store::machine::{
-    CommandPosition, KeyValue, StateChange, StateMachine as _, StateView,
-};
-use bailiwick_raft::store::{DataDir, StateStore, StoreError, StoreOptions};
-use bailiwick_raft::types::{LogId, LogVersion};
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::machine::KeyValue;
+use bailiwick_testkit::replica::BareReplica;
 use bailiwick_testseed::SeededBytes;
 use bytes::Bytes;
 
@@ -75,11 +72,7 @@ pub(crate) struct UsersReplica {
     pub(crate) builder: CommandBuilder,
     pub(crate) popularity: Arc<ItemPopularity>,
     machine: UsersMachine,
-    group: GroupStore,
-    /// The version of the replica's log.
-    pub(crate) log_version: LogVersion,
-    index: u64,
-    _dir: tempfile::TempDir,
+    pub(crate) group: BareReplica,
 }
 
 impl UsersReplica {
@@ -88,20 +81,13 @@ impl UsersReplica {
     }
 
     pub(crate) fn with_cipher(cipher: Arc<RowCipher>) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let (cluster, node) = ("test".parse().unwrap(), "eu-west-1".parse().unwrap());
-        let data = DataDir::open(dir.path(), &cluster, &node).unwrap();
-        let store = StateStore::open(&data, StoreOptions::default()).unwrap();
         let popularity = Arc::new(ItemPopularity::default());
         Self {
             builder: test_builder(cipher.clone()),
             machine: UsersMachine::new(cipher.clone(), popularity.clone()),
-            group: store.open_group(cipher.group()).unwrap(),
+            group: BareReplica::new(cipher.group()),
             cipher,
             popularity,
-            log_version: LogVersion::NEWEST,
-            index: 0,
-            _dir: dir,
         }
     }
 
@@ -122,27 +108,7 @@ impl UsersReplica {
 
     /// The same, for a command that may stop the replica.
     pub(crate) fn try_apply(&mut self, command: &[u8]) -> Result<Vec<u8>, StoreError> {
-        self.index += 1;
-        let at = CommandPosition { index: self.index, term: 1, log_version: self.log_version };
-        let mut outcome = Vec::new();
-        let changes = self.group.apply(|view| {
-            outcome = self.machine.apply(at, command, view);
-            let last_applied = Some(LogId::new_term_index(1, at.index));
-            AppliedUpdate { last_applied, membership: None }
-        })?;
-        self.machine.on_applied(StateChange::Batch(&changes), at.index)?;
-        Ok(outcome)
-    }
-
-    /// Writes empty rows, as if earlier commands had written them.
-    pub(crate) fn put_rows(&mut self, keys: impl IntoIterator<Item = Vec<u8>>) {
-        self.index += 1;
-        let last_applied = Some(LogId::new_term_index(1, self.index));
-        let put = |view: &mut StateView<'_>| {
-            keys.into_iter().for_each(|key| view.put(&key, Bytes::new()).unwrap());
-            AppliedUpdate { last_applied, membership: None }
-        };
-        self.group.apply(put).unwrap();
+        self.group.apply(&self.machine, command)
     }
 
     pub(crate) fn apply(

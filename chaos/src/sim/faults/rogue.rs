@@ -8,10 +8,10 @@ use std::time::Duration;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_node::authority::{MessageGate, RefusalKind};
-use bailiwick_node::catalog::read_item;
 use bailiwick_node::cluster::RaftGroup;
 use bailiwick_node::peer_rpc::PeerNetworkFactory;
 use bailiwick_node::start::NodeComponents;
+use bailiwick_node_ranking::catalog::read_item;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{ControlRow, LedgerEntry};
 use bailiwick_raft::store::blocking::BlockingExecutor;
@@ -175,6 +175,7 @@ impl RogueAttack<'_> {
             bailiwick_net::SharedTrust::new((**bundle).clone()),
             Arc::default(),
             Arc::default(),
+            bailiwick_node::start::wide_machine::CATALOG_RULES,
             Arc::clone(&parts.context.clock),
         );
         let mut factory = PeerNetworkFactory::new(

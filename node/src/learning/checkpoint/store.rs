@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_learning::{ItemNumbering, TrainingOptions, TrainingRun};
+use bailiwick_node_ranking::blobs::{BlobId, BlobStore};
 use bailiwick_proto::store::{LearningPhase, LearningRun, StoredCircleTerms, TrainingCheckpoint};
 use bailiwick_raft::store::StoreError;
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::file::{self, CheckpointError, LoadedCheckpoint};
-use crate::blobs::{BlobId, BlobStore};
 
 /// Size of the buffer for reading and writing a file.
 const BUFFER_BYTES: usize = 1 << 18;

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::time::timeout;
 
-use crate::blobs::open_bulk_stream;
+use crate::blob_transfer::open_bulk_stream;
 use crate::learning::learner::{FederatedLearning, SESSION_FORMAT};
 use crate::learning::participant::domain::{Participant, TrainingSession};
 use crate::learning::wire::{UpdateAssembler, holdout_to_proto, task_to_proto};

@@ -15,6 +15,7 @@ use bailiwick_core::ranking::ScoreWeights;
 use bailiwick_learning::{
     CircleTerms, ItemNumbering, TrainingOptions, TrainingRun, WeightSearchResult,
 };
+use bailiwick_node_ranking::models::ModelFile;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{
@@ -29,7 +30,6 @@ use crate::learning::coordinator::participant_client::ParticipantError;
 use crate::learning::coordinator::privacy_budget::BudgetTracker;
 use crate::learning::learner::{CALL_TIMEOUT, FederatedLearning};
 use crate::learning::training_options;
-use crate::models::ModelFile;
 
 /// Time between two sessions of a run.
 const SESSION_RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -8,6 +8,8 @@ use bailiwick_core::ranking::{Blends, ItemLookup as _};
 use bailiwick_learning::{
     DomainLists, EventTimeline, ItemNumbering, OrderCounts, TimedHistory, count_test_items,
 };
+use bailiwick_node_ranking::models::ServedLists;
+use bailiwick_node_ranking::recommend::BlendLesson;
 use bailiwick_node_users::read::{GroupCounts, RowReader, read_counts};
 use bailiwick_node_users::training::{TrainingDataError, UserHistory};
 use bailiwick_node_users::{ItemPopularity, release_popular_items, share_counts};
@@ -17,8 +19,6 @@ use bailiwick_proto::peer::ListsStamp;
 use super::counts::DomainCounts;
 use super::rough::{build_rough, number_kinds};
 use crate::learning::FederatedLearning;
-use crate::models::ServedLists;
-use crate::recommend::BlendLesson;
 use crate::shards::UserShard;
 
 /// Lists that are not served yet, with the data that they were built from.

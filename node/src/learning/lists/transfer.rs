@@ -10,15 +10,15 @@ use bailiwick_learning::{
     DomainLists, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemTrend, ItemTrends, RoughCounts,
 };
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget, VerifiedPeer};
+use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedTrend};
 use prost::Message as _;
 use tokio::time::timeout;
 
-use crate::blobs::open_bulk_stream;
+use crate::blob_transfer::open_bulk_stream;
 use crate::learning::FederatedLearning;
 use crate::learning::learner::CALL_TIMEOUT;
-use crate::models::ServedLists;
 
 /// A build that begins this much later has confirmed its rows after the earlier one. If its positions are lower,
 /// `cluster recover` has shortened a log.

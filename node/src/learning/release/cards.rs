@@ -6,12 +6,12 @@ use std::time::Duration;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_learning::GroupComparison;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer};
+use bailiwick_node_ranking::blobs::BlobId;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ModelManifest, StoredGroupFigures, StoredModelCard};
 use prost::Message as _;
 use tokio::time::timeout;
 
-use crate::blobs::BlobId;
 use crate::learning::learner::{FORMAT, FederatedLearning, draw_random_id};
 
 /// A status waits this long for a card from another node.

@@ -8,13 +8,13 @@ use bailiwick_learning::{
     CatalogScorer, GROUP_USERS_MIN, GroupComparison, HistorySplit, HomeNeighbors, ItemNumbering,
     ProbeSampler, RankingQuality, UserComparison, UserItems, compare_by_group,
 };
+use bailiwick_node_ranking::models::{NumberedItems as _, ServedModel};
 use bailiwick_node_users::training::{TrainingDataError, UserHistory, build_matrix};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 
 use crate::learning::FederatedLearning;
 use crate::learning::participant::training_data::{ItemGroups, count_interactions};
-use crate::models::{NumberedItems as _, ServedModel};
 
 /// The most users who are tested on new events. They come in the order of keyed hashes, so they are a random sample.
 const TESTED_USERS_MAX: usize = 2000;

@@ -12,6 +12,7 @@ use bailiwick_core::ranking::{ItemLookup as _, RowId};
 use bailiwick_core::report::{CensusCell, day_to_month, measure_list};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_ranking::catalog::CatalogView;
 use bailiwick_node_users::decision_log::LogIdKey;
 use bailiwick_node_users::{ConsentState, census_to_row};
 use bailiwick_proto::store::users_command::Change;
@@ -20,7 +21,6 @@ use parking_lot::Mutex;
 use prost::Message as _;
 
 use super::{AuditService, is_probe};
-use crate::catalog::CatalogView;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
 

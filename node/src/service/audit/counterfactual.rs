@@ -10,6 +10,9 @@ use bailiwick_core::policy::{AgeBand, Decision, Ratio, RequestFacts, decide_with
 use bailiwick_core::ranking::RowId;
 use bailiwick_core::report::MeanEstimate;
 use bailiwick_core::rng::CounterRng;
+use bailiwick_node_ranking::recommend::{
+    HistoryDisclosure, RecommendationInput, ShownItems, recommend_items,
+};
 use bailiwick_node_users::read::{RowReader, ScannedUser, UserScan};
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{RowCipher, TrainingProfile, UserRecord};
@@ -19,7 +22,6 @@ use bailiwick_proto::{v1, validate};
 
 use super::AuditService;
 use super::figures::round_figure;
-use crate::recommend::{HistoryDisclosure, RecommendationInput, ShownItems, recommend_items};
 use crate::service::RecommendService;
 use crate::service::user::context::build_history;
 use crate::shards::UserShard;

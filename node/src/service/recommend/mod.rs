@@ -3,6 +3,7 @@
 mod batch;
 mod exploration_seed;
 pub(super) mod label;
+pub(crate) mod page_key;
 
 use std::sync::Arc;
 
@@ -16,6 +17,12 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_ranking::catalog::ItemCatalog;
+use bailiwick_node_ranking::recommend::{
+    HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput, ShownItems,
+    check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
+    recommend_items, unmet_constraints_to_proto,
+};
 use bailiwick_node_users::{
     UserRecord, append_rough_items, release_popular_items, release_shared_counts,
 };
@@ -34,14 +41,9 @@ use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
-use crate::catalog::ItemCatalog;
 use crate::config::RankingConfig;
 use crate::control::ControlState;
-use crate::recommend::{
-    HistoryDisclosure, PageKey, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
-    recommend_items, unmet_constraints_to_proto,
-};
+use crate::service::recommend::page_key::PageKey;
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;

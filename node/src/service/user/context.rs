@@ -10,6 +10,7 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
     PersonalizationToggle, ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
 };
+use bailiwick_node_ranking::recommend::{InterestProfile, PastInteraction, UserHistory};
 use bailiwick_node_users::consent_receipt::{ExpectedSubject, ReceiptClaims, ReceiptFreshness};
 use bailiwick_node_users::{EventKind, KnownUser, ProfileEntry, UserRecord, is_younger};
 use bailiwick_proto::failure::Failure;
@@ -17,7 +18,6 @@ use bailiwick_proto::validate::normalize_text;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 
 use super::access::LocalUser;
-use crate::recommend::{InterestProfile, PastInteraction, UserHistory};
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
 

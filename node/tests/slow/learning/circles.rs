@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_net::RpcMethod;
-use bailiwick_node::blobs::BlobId;
+use bailiwick_node_ranking::blobs::BlobId;
 use bailiwick_proto::peer::LearnAsk;
 use bailiwick_proto::peer::learn_ask::Ask;
 use bailiwick_proto::store::circle_command::Action;

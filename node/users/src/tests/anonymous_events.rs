@@ -180,7 +180,7 @@ fn a_huge_order_makes_pairs_of_its_first_lines_and_an_older_log_makes_none() {
     let lines = order("1", &Vec::from_iter(names.iter().map(String::as_str)));
     for (version, pairs) in [(LogVersion::SEVENTH, 190), (LogVersion::SIXTH, 0)] {
         let mut replica = UsersReplica::new();
-        replica.log_version = version;
+        replica.group.log_version = version;
         assert_eq!(aggregate(&mut replica, "alice", &lines, NOW).unwrap().accepted, 1000);
         assert_eq!(list_pairs(&replica).len(), pairs);
     }

@@ -132,7 +132,7 @@ fn every_row_of_a_person_goes() {
 /// Returns the kinds of rows that the user had.
 fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     let mut replica = UsersReplica::new();
-    replica.log_version = written_by;
+    replica.group.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
     if written_by >= LogVersion::TWELFTH {
@@ -152,7 +152,7 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
         theirs.filter_map(|row| UsersRowKind::from_key(&row.key)).collect()
     };
     let before = of_alice(&replica);
-    replica.log_version = LogVersion::NEWEST;
+    replica.group.log_version = LogVersion::NEWEST;
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
     assert_eq!(of_alice(&replica), [UsersRowKind::Tombstone]);
@@ -266,7 +266,7 @@ fn a_second_erasure_does_not_forget_what_the_first_one_took() {
         both.into_iter().flat_map(|v| [(v, 100), (v, DAY_MS)])
     {
         let mut replica = UsersReplica::new();
-        replica.log_version = log_version;
+        replica.group.log_version = log_version;
         let at =
             |id: &str, ms: i64| UserEvent { at: NOW.plus_ms(ms), ..test_event(id, "318", "like") };
         let send = |replica: &mut UsersReplica, id: &str, ms: i64| {

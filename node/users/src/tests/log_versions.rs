@@ -27,7 +27,7 @@ fn build_unknown_sealed_change(group: &UsersReplica) -> Vec<u8> {
 fn an_unknown_sealed_change_halts_a_replica_once_all_members_would_agree() {
     for (version, halts) in [(LogVersion::SECOND, false), (LogVersion::THIRD, true)] {
         let mut group = UsersReplica::new();
-        group.log_version = version;
+        group.group.log_version = version;
         let applied = group.try_apply(&build_unknown_sealed_change(&group));
         assert_eq!(matches!(applied, Err(StoreError::Halted { .. })), halts, "{applied:?}");
         assert!(group.read_user("max").is_none(), "{version}");
@@ -38,7 +38,7 @@ fn an_unknown_sealed_change_halts_a_replica_once_all_members_would_agree() {
 fn a_dislike_blocks_its_item_only_once_all_members_would_agree() {
     for (version, blocked) in [(LogVersion::SECOND, 0), (LogVersion::THIRD, 1)] {
         let mut group = UsersReplica::new();
-        group.log_version = version;
+        group.group.log_version = version;
         group.record_events("max", &[test_event("e", "318", "dislike")]);
         assert_eq!(group.read_user("max").unwrap().blocked_items.len(), blocked, "{version}");
     }
@@ -59,7 +59,7 @@ fn an_instruction_without_consent_makes_no_profile() {
 fn a_follow_outlives_a_like_and_a_block_is_no_opinion_once_all_members_would_agree() {
     for (version, expected) in [(LogVersion::THIRD, (0, 2)), (LogVersion::FOURTH, (1, 1))] {
         let mut group = UsersReplica::new();
-        group.log_version = version;
+        group.group.log_version = version;
         group.record_events(
             "max",
             &[

@@ -336,7 +336,7 @@ fn a_replica_without_the_key_stops_rather_than_differ() {
 #[test]
 fn what_is_not_a_command_is_refused() {
     let mut replica = UsersReplica::new();
-    replica.log_version = LogVersion::FIRST;
+    replica.group.log_version = LogVersion::FIRST;
     let reader = replica.reader();
     let command =
         replica.builder.put_consent(&reader, &test_user_key("a"), consent(Consent::None), NOW);
@@ -415,7 +415,7 @@ fn a_command_of_a_newer_release_stops_the_replica() {
         let mut replica = UsersReplica::new();
         let stopped = replica.try_apply(&command).unwrap_err().to_string();
         assert!(stopped.contains("newer release"), "{stopped}");
-        replica.log_version = LogVersion::FIRST;
+        replica.group.log_version = LogVersion::FIRST;
         let outcome = CommandOutcome::decode(&replica.apply_raw(&command));
         assert_eq!(outcome.unwrap_err().code, UsersRefusal::Newer);
     }
@@ -461,9 +461,9 @@ fn one_person_can_not_fill_the_disk() {
         let built = replica.builder.record_linked_events(&reader, &who, &like, None, counting, NOW);
         built.map(drop).map_err(|error| error.kind())
     };
-    replica.put_rows((0..63).map(key));
+    replica.group.put_rows((0..63).map(key));
     assert_eq!(record(&replica, "alice"), Ok(()));
-    replica.put_rows([key(63)]);
+    replica.group.put_rows([key(63)]);
     assert_eq!(record(&replica, "alice"), Err(ErrorKind::Invalid));
     assert_eq!(record(&replica, "bob"), Ok(()));
 }

@@ -75,10 +75,10 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
     replica.record_at_age("anna", AgeBand::Adult, &[test_event("b", "13", "block")]);
     replica.link("anna", "somebody");
     // Release 0.3 has kept both, and the first scan after the upgrade ends them.
-    replica.log_version = LogVersion::ELEVENTH;
+    replica.group.log_version = LogVersion::ELEVENTH;
     expire(&mut replica, &["anna"], ALL_UNUSED);
     assert_eq!(replica.read_known("anna").choices.consent, Consent::Granted);
-    replica.log_version = LogVersion::NEWEST;
+    replica.group.log_version = LogVersion::NEWEST;
     expire(&mut replica, &["anna"], KEEP_ALL);
     let anna = replica.read_user("anna").unwrap();
     assert_eq!(

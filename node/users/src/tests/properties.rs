@@ -83,7 +83,7 @@ proptest! {
         noise in prop::collection::vec(any::<u8>(), 0..64),
     ) {
         let mut replica = UsersReplica::new();
-        replica.log_version = LogVersion::FIRST;
+        replica.group.log_version = LogVersion::FIRST;
         prop_assert!(CommandOutcome::decode(&replica.apply_raw(&noise)).is_err());
         let good = commands(&replica, &[(0, test_event("1", "318", "like"))]).remove(0);
         let mut bad = good.to_vec();

@@ -50,7 +50,7 @@ fn record_a_year(replica: &mut UsersReplica, subject: &str, count: i64) {
 #[test]
 fn a_converted_user_reads_and_counts_as_before() {
     let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
-    replica.log_version = LogVersion::NINTH;
+    replica.group.log_version = LogVersion::NINTH;
     a_whole_life(&mut replica, "anna");
     record_a_year(&mut replica, "bert", 2500);
     record_a_year(&mut replica, "cleo", 40);
@@ -59,7 +59,7 @@ fn a_converted_user_reads_and_counts_as_before() {
         (users, replica.popularity.top_items(1, 99), replica.popularity.top_items(2, 99))
     };
     let before = look(&replica);
-    replica.log_version = LogVersion::TENTH;
+    replica.group.log_version = LogVersion::TENTH;
     // A user's own command begins the conversion, and the scan ends it.
     assert_eq!(replica.record_events("bert", &[test_event("e7", "i7", "view")]).duplicates, 1);
     assert!(kinds(&replica).contains(&UsersRowKind::Bucket));
@@ -157,7 +157,7 @@ fn twenty_events_with_uuids_take_at_most_120_bytes_each() {
 fn an_unreadable_user_stops_neither_the_scan_nor_the_expiry_of_others() {
     let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
     people.iter().for_each(|who| record_a_year(&mut replica, who, 5));
-    replica.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
+    replica.group.put_rows([UsersRowKind::Key.user_row_key(&test_user_key("bert"))]);
     let (reader, cipher) = (replica.reader(), Arc::clone(&replica.cipher));
     let mut scan = read::UserScan::new(&reader, &cipher, None);
     let read = std::iter::from_fn(|| scan.read_next(|_| Ok(())).unwrap()).count();

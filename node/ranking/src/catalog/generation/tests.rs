@@ -5,7 +5,7 @@ use std::fs;
 use bailiwick_ann::MergeReport;
 use bailiwick_proto::store::GenerationManifest;
 
-use super::{GenerationError, file};
+use super::*;
 use crate::blobs::{BlobId, BlobStore};
 use crate::catalog::testing::{CatalogReplica, test_item};
 
@@ -31,7 +31,7 @@ fn built(replica: &CatalogReplica, store: &BlobStore) -> (GenerationManifest, Me
     let index = replica.catalog.item_index().unwrap();
     let merged = index.merge().unwrap();
     let node = "eu-west-1".parse().unwrap();
-    (file::write_generation_file(&replica.catalog, &index, &merged, store, &node).unwrap(), merged)
+    (write_generation_file(&replica.catalog, &index, &merged, store, &node).unwrap(), merged)
 }
 
 fn take(
@@ -40,12 +40,7 @@ fn take(
     manifest: &GenerationManifest,
 ) -> Result<MergeReport, GenerationError> {
     let index = replica.catalog.item_index().unwrap();
-    file::import_generation_file(
-        &replica.catalog,
-        &index,
-        manifest,
-        &store.blob_path(&manifest.sha256),
-    )
+    import_generation_file(&replica.catalog, &index, manifest, &store.blob_path(&manifest.sha256))
 }
 
 #[test]

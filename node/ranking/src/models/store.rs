@@ -36,7 +36,7 @@ pub struct ModelStore {
 }
 
 /// The blob of a model. A hash of the wrong length is an error.
-pub(crate) fn model_blob_id(manifest: &ModelManifest) -> Result<BlobId, StoreError> {
+pub fn model_blob_id(manifest: &ModelManifest) -> Result<BlobId, StoreError> {
     BlobId::from_parts(&manifest.sha256, manifest.length).ok_or_else(|| StoreError::Damaged {
         what: "a model's manifest".to_owned(),
         why: "its hash has not 32 bytes".to_owned(),

@@ -1,6 +1,12 @@
 //! Writes a generation to a file and imports it again. Row numbers differ between nodes, so the file names the
 //! item of each row.
 
+mod error;
+#[cfg(test)]
+mod tests;
+
+pub use error::GenerationError;
+
 use std::path::Path;
 
 use bailiwick_ann::{IndexOptions, LiveIndex, MergeReport};
@@ -9,7 +15,6 @@ use bailiwick_core::ranking::{ItemLookup as _, RowId};
 use bailiwick_proto::store::{GenerationItems, GenerationManifest};
 use prost::Message as _;
 
-use super::GenerationError;
 use crate::blobs::{BlobId, BlobStore};
 use crate::catalog::{CatalogView, FORMAT, ItemCatalog, space_to_row};
 
@@ -55,7 +60,7 @@ fn item_ids_to_rows(
 
 /// Writes the catalog's index to a file in the blob store. Returns the manifest, which names `node` as the
 /// source. Blocks on the disk.
-pub(super) fn write_generation_file(
+pub fn write_generation_file(
     catalog: &ItemCatalog,
     index: &LiveIndex,
     merged: &MergeReport,
@@ -83,7 +88,7 @@ pub(super) fn write_generation_file(
 
 /// Imports a generation file into the catalog's index. The caller has checked the file's hash. The file is
 /// memory-mapped and stays as it is. Blocks on the disk, and computes.
-pub(super) fn import_generation_file(
+pub fn import_generation_file(
     catalog: &ItemCatalog,
     index: &LiveIndex,
     manifest: &GenerationManifest,

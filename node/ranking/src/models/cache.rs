@@ -16,7 +16,7 @@ static SHARED_MODELS: Mutex<BTreeMap<Vec<u8>, Weak<ServedModel>>> = Mutex::new(B
 ///
 /// # Errors
 /// The errors of `take`.
-pub(crate) fn load_shared_model<E>(
+pub fn load_shared_model<E>(
     sha256: &[u8],
     take: impl FnOnce(Option<Arc<ServedModel>>) -> Result<Option<Arc<ServedModel>>, E>,
 ) -> Result<Option<Arc<ServedModel>>, E> {

@@ -31,15 +31,17 @@ const SESSION_ITEMS: usize = 5;
 const TREND_AGE_MS: i64 = 5 * 60 * 1000;
 
 /// The data from which a domain learns its blends.
-pub(crate) struct BlendLesson<'a> {
+pub struct BlendLesson<'a> {
     /// The lists without the cases' items.
-    pub(crate) lists: Arc<ServedLists>,
+    pub lists: Arc<ServedLists>,
     /// The events without the cases' items.
-    pub(crate) timeline: &'a EventTimeline,
+    pub timeline: &'a EventTimeline,
     /// The histories whose last item is a case.
-    pub(crate) cases: Vec<TimedHistory<'a>>,
-    pub(crate) popular: &'a [(ItemId, f64)],
-    pub(crate) k_min: u32,
+    pub cases: Vec<TimedHistory<'a>>,
+    /// The domain's popular items, best first.
+    pub popular: &'a [(ItemId, f64)],
+    /// The fewest users of a released count.
+    pub k_min: u32,
 }
 
 /// Drops the items that nobody had taken yet at a case's moment. They may not have existed.
@@ -65,7 +67,7 @@ impl CandidateFilter for LaterItemsFilter<'_> {
 
 impl BlendLesson<'_> {
     /// Returns the blends that rank the cases' items best. Computes for long.
-    pub(crate) fn learn_blends(mut self, catalog: &ItemCatalog) -> Blends {
+    pub fn learn_blends(mut self, catalog: &ItemCatalog) -> Blends {
         if self.cases.len() < CASES_MIN {
             return Blends::default();
         }

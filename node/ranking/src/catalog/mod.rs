@@ -2,15 +2,15 @@
 
 mod binding;
 mod columns;
-pub(crate) mod domain_keys;
+pub mod domain_keys;
+pub mod generation;
 mod index_manifest;
 mod inner;
 mod item_changes;
 mod key;
 mod machine;
 mod number_column;
-mod proof_check;
-pub(crate) mod read;
+pub mod read;
 mod recency;
 mod rows;
 mod skus;
@@ -22,7 +22,6 @@ pub use columns::{AttributeCounts, PassingRows};
 pub use index_manifest::check_catalog_proposal;
 pub use item_changes::NO_SUCH_ITEM;
 pub use machine::{CatalogMachine, decode_catalog_command};
-pub use proof_check::ProofCheckingMachine;
 pub use read::read_item;
 pub use rows::{FORMAT, patch_to_command, record_to_row, row_to_metadata, space_to_row};
 pub use view::{CatalogView, ItemCatalog, ItemIndexError};

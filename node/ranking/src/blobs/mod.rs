@@ -1,4 +1,4 @@
-//! A folder of files that are named by their content.
+//! A folder of files that are named by the hash of their content. Each is stored complete or not at all.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -233,3 +233,6 @@ fn list_files(path: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let entries = fs::read_dir(path).map_err(StoreError::io("list", path))?;
     entries.map(|entry| Ok(entry.map_err(StoreError::io("list", path))?.path())).collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,12 +5,12 @@
 //! <sha256>.card    the figures of a model in this domain, as a StoredModelCard
 //! ```
 
-pub(crate) mod cache;
+pub mod cache;
 mod file;
 mod index;
 mod lists;
 mod served;
-pub(crate) mod store;
+pub mod store;
 mod tuning;
 
 pub use file::{ModelFile, ModelFileError};

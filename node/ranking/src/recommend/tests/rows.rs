@@ -1,6 +1,5 @@
 //! Tests of what a request and an operator can ask of a row.
 
-use bailiwick_node_users::crypto::SecretKey;
 use bailiwick_proto::store::NamedRowRow;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
@@ -8,7 +7,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::FORMAT;
 use crate::catalog::testing::CatalogReplica;
-use crate::recommend::{PageKey, check_against_catalog, list_notices};
+use crate::recommend::{check_against_catalog, list_notices};
 
 /// Returns a café whose row `menu` has a definition.
 fn cafe(mut definition: Value) -> CatalogReplica {
@@ -279,13 +278,11 @@ fn a_pin_can_belong_to_one_product_and_an_unfilled_row_has_nothing_else() {
 #[test]
 fn pages_repeat_nothing_whichever_node_answers() {
     let nodes = [ItemCatalog::standalone(None, (0..ITEMS).rev().map(item).collect()), serving()];
-    let (key, issuer) = (PageKey::new(&SecretKey::new([3; 32])), "https://id".parse().unwrap());
-    let (anna, bert) = ("anna".parse().unwrap(), "bert".parse().unwrap());
     let (decision, location, history) = (decided(agreeing()), "US".parse().unwrap(), liked(&[3]));
     let query = validate::validate_recommend_request(from_json(json!({"limit": 57}))).unwrap();
-    let (mut token, mut all) = (None::<String>, Vec::new());
+    let (mut token, mut all) = (Vec::new(), Vec::new());
     for catalog in nodes.iter().cycle().map(ItemCatalog::view) {
-        let shown = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
+        let shown = ShownItems::from_bytes(&token);
         let request = RecommendationInput {
             shown: &shown,
             ..request(&decision, &query, &location, &history, &[], 0)
@@ -297,10 +294,7 @@ fn pages_repeat_nothing_whichever_node_answers() {
         }
         let shown =
             shown.with_items(ranking.items.iter().filter_map(|item| catalog.metadata(item.row)));
-        token = key.seal_token(&shown, Some((&issuer, &anna)));
+        token = shown.as_bytes().unwrap().to_vec();
     }
     assert_eq!((all.len(), BTreeSet::from_iter(&all).len()), (399, 399));
-    for other in [Some((&issuer, &bert)), None] {
-        assert!(key.open_token(token.as_deref(), other).is_err());
-    }
 }

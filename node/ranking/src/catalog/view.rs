@@ -338,13 +338,16 @@ impl ItemLookup for CatalogView<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{test_item, unreadable_group};
+    use bailiwick_core::ids::GroupId;
+    use bailiwick_testkit::replica::BareReplica;
+
+    use super::super::testing::test_item;
     use super::*;
 
     #[test]
     fn a_catalog_stays_whole_when_its_rows_can_t_be_read() {
         let catalog = ItemCatalog::standalone(None, vec![test_item("a", &[])]);
-        let reader = unreadable_group("catalog-0");
+        let reader = BareReplica::new(&GroupId::Catalog(0)).into_broken_reader();
         assert!(catalog.reload(&reader, 2).is_err());
         assert_eq!(catalog.view().len(), 1);
         assert!(crate::catalog::read::read_item(&reader, &"a".parse().unwrap()).is_err());

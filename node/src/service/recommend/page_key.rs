@@ -1,9 +1,7 @@
-//! Pages. A token carries the hashes of the items shown so far, so no node keeps anything, and a page repeats nothing
-//! even after a new model. The token is sealed for its user.
+//! The tokens of pages. A token carries the items shown so far, sealed for its user. So no node keeps anything.
 
 use bailiwick_core::ids::{GroupId, Issuer, Subject};
-use bailiwick_core::limits::PAGED_ITEMS_MAX;
-use bailiwick_core::ranking::{CandidateFilter, ItemMetadata, RowId};
+use bailiwick_node_ranking::recommend::ShownItems;
 use bailiwick_node_users::crypto::{DataKey, RowNonce, SealContext, SecretKey};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::Sealed;
@@ -11,63 +9,25 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
-type ItemHash = [u8; 6];
-
-fn hash_item(item: &ItemMetadata) -> ItemHash {
-    let [hash @ .., _, _] = item.id.stable_hash().to_be_bytes();
-    hash
-}
-
-/// The items of earlier pages, as sorted hashes. They are personal, so there is no `Debug`.
-#[derive(Clone, Default)]
-pub struct ShownItems(Vec<ItemHash>);
-
-impl ShownItems {
-    /// The items before a first page.
-    pub const NONE: &'static Self = &Self(Vec::new());
-
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Returns these items with those of one more page.
-    #[must_use]
-    pub fn with_items<'a>(mut self, items: impl Iterator<Item = &'a ItemMetadata>) -> Self {
-        self.0.extend(items.map(hash_item));
-        self.0.sort_unstable();
-        self
-    }
-}
-
-impl CandidateFilter for ShownItems {
-    fn name(&self) -> &'static str {
-        "shown"
-    }
-
-    fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
-        self.0.binary_search(&hash_item(item)).is_err()
-    }
-}
-
 /// The key of all page tokens. Every node of the cluster has it.
 #[derive(Debug, Clone)]
-pub struct PageKey(DataKey);
+pub(crate) struct PageKey(DataKey);
 
 impl PageKey {
     /// Derives the key from the cluster's.
     #[must_use]
-    pub fn new(cluster_key: &SecretKey) -> Self {
+    pub(crate) fn new(cluster_key: &SecretKey) -> Self {
         Self(DataKey::from_secret(cluster_key.derive_key("pages")))
     }
 
     /// Returns the token of the next page, unless the list is as long as it can be.
     #[must_use]
-    pub fn seal_token(
+    pub(crate) fn seal_token(
         &self,
         shown: &ShownItems,
         user: Option<(&Issuer, &Subject)>,
     ) -> Option<String> {
-        let plain = Some(shown.0.as_flattened()).filter(|_| shown.len() < PAGED_ITEMS_MAX)?;
+        let plain = shown.as_bytes()?;
         let nonce = RowNonce { log_index: 0, write_number: 0 };
         let sealed = self.0.seal_row(nonce, &bind_to(user), plain).ok()?;
         Some(URL_SAFE_NO_PAD.encode(sealed.encode_to_vec()))
@@ -77,7 +37,7 @@ impl PageKey {
     ///
     /// # Errors
     /// A [`Failure`] for the field `page`, if the token is damaged or of another user or cluster.
-    pub fn open_token(
+    pub(crate) fn open_token(
         &self,
         token: Option<&str>,
         user: Option<(&Issuer, &Subject)>,
@@ -88,7 +48,7 @@ impl PageKey {
         let plain = sealed.and_then(|sealed| self.0.open_row(&bind_to(user), &sealed).ok());
         let words = "page is no `next_page` of this user; ask for the first page, without `page`";
         let plain = plain.ok_or_else(|| Failure::invalid_field("page", words))?;
-        Ok(ShownItems(plain.as_chunks().0.to_vec()))
+        Ok(ShownItems::from_bytes(&plain))
     }
 }
 
@@ -96,4 +56,22 @@ fn bind_to(user: Option<(&Issuer, &Subject)>) -> SealContext {
     let (issuer, subject) =
         user.map_or(("", ""), |(issuer, subject)| (issuer.as_str(), subject.as_str()));
     SealContext::new(&GroupId::Catalog(0), issuer, subject.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_opens_for_its_user_alone() {
+        let (key, issuer) = (PageKey::new(&SecretKey::new([3; 32])), "https://id".parse().unwrap());
+        let (anna, bert) = ("anna".parse().unwrap(), "bert".parse().unwrap());
+        let shown = ShownItems::from_bytes(b"first second");
+        let token = key.seal_token(&shown, Some((&issuer, &anna)));
+        let opened = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
+        assert_eq!(opened.as_bytes(), shown.as_bytes());
+        for other in [Some((&issuer, &bert)), None] {
+            assert!(key.open_token(token.as_deref(), other).is_err());
+        }
+    }
 }

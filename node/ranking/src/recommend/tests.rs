@@ -357,7 +357,7 @@ fn what_was_seen_long_ago_stays_seen() {
 
 /// Returns a decision under the default packs of the United States.
 fn decided(asking: RequestFacts) -> Decision {
-    let file = PackFile::parse(include_str!("../../../deploy/policies/US.toml")).unwrap();
+    let file = PackFile::parse(include_str!("../../../../deploy/policies/US.toml")).unwrap();
     let packs = PackSet::compile([file]).unwrap();
     let (home, location) = ("US".parse().unwrap(), "US".parse().unwrap());
     decide(

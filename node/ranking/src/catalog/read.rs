@@ -34,10 +34,7 @@ pub fn read_item(reader: &StateReader, id: &ItemId) -> Result<Option<v1::Item>, 
 }
 
 /// Reads the next items in the order of their ids, without their vectors.
-pub(crate) fn list_items(
-    reader: &StateReader,
-    after: &str,
-) -> Result<v1::ListItemsResponse, StoreError> {
+pub fn list_items(reader: &StateReader, after: &str) -> Result<v1::ListItemsResponse, StoreError> {
     let rows = reader.scan_prefix(
         &CatalogKey::Item("").to_bytes(),
         Some(&CatalogKey::Item(after).to_bytes()),
@@ -57,15 +54,14 @@ pub(crate) fn list_items(
     Ok(v1::ListItemsResponse { items, next })
 }
 
-pub(crate) fn read_named_row(
-    reader: &StateReader,
-    name: &str,
-) -> Result<Option<v1::Row>, StoreError> {
+/// Returns the definition of a named row.
+pub fn read_named_row(reader: &StateReader, name: &str) -> Result<Option<v1::Row>, StoreError> {
     Ok(read_row::<NamedRowRow>(reader, &CatalogKey::NamedRow(name).to_bytes())?
         .and_then(|row| row.definition))
 }
 
-pub(crate) fn list_named_rows(reader: &StateReader) -> Result<Vec<v1::Row>, StoreError> {
+/// Returns the definitions of all named rows.
+pub fn list_named_rows(reader: &StateReader) -> Result<Vec<v1::Row>, StoreError> {
     let rows = reader.scan_prefix(&CatalogKey::NamedRow("").to_bytes(), None, usize::MAX)?;
     Ok(rows.into_iter().filter_map(|row| NamedRowRow::decode(row.value).ok()?.definition).collect())
 }

@@ -17,14 +17,14 @@ mod scorer;
 mod seeds;
 mod sources;
 
-pub(crate) use blend_learning::BlendLesson;
+pub use blend_learning::BlendLesson;
 pub use explain::{
     HistoryDisclosure, explored_to_proto, items_to_proto, main_parameters,
     unmet_constraints_to_proto,
 };
 pub use history::{InterestProfile, PastInteraction, UserHistory};
 pub use notices::{check_against_catalog, list_notices};
-pub use page::{PageKey, ShownItems};
+pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 
 use std::cmp::Reverse;
