@@ -1,9 +1,13 @@
 //! The system's clock.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bailiwick_core::ids::UnixMillis;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+/// A clock that tells the time of day.
+pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;
 
 /// Returns the time of day. Simulations use a clock of their own.
 #[must_use]

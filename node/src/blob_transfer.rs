@@ -10,6 +10,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, NodeName};
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{AnySender, FrameReceiver, Mesh, RpcMethod, RpcTarget};
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::blobs::{BlobId, BlobStore, BlobWriter};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelPart, ModelRequest};
@@ -17,8 +18,6 @@ use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use prost::Message as _;
 use tokio::time::timeout;
-
-use crate::control::ControlState;
 
 /// The version of the messages.
 const FORMAT: u32 = 1;

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bailiwick_net::Mesh;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::proofs::RefusalCounters;
+use bailiwick_node_cluster::replication::{ControlClient, PeerStatuses, RaftGroups};
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::event_buffer::EventBuffer;
 
-use crate::cluster::{ControlClient, PeerStatuses, RaftGroups};
-use crate::control::ControlState;
 use crate::domain_order::DomainOrder;
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::machine::LocalMachine;
-use crate::proofs::RefusalCounters;
 use crate::service::recommend::page_key::PageKey;
 use crate::service::{RevisionTracker, ServiceContext, UserAccess};
 

@@ -22,9 +22,9 @@ pub use self::cluster::{ClusterSettings, RawCluster};
 pub use self::learning::RawLearning;
 pub use self::ranking::{RankingConfig, RawRanking, ValueBounds};
 pub use self::storage::{RawStorage, StorageSettings};
+use bailiwick_node_cluster::replication::SeedPeer;
 use bailiwick_node_users::crypto::{KeyFolder, VaultTransit};
 
-use crate::cluster::SeedPeer;
 use crate::learning::LearningSettings;
 
 /// The default number of users groups in a domain.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_base::clock::Clock;
 use bailiwick_node_users::crypto::EntropySource;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::blocking::BlockingExecutor;
@@ -15,8 +15,6 @@ use ring::rand::SystemRandom;
 
 pub use bailiwick_base::clock::system_clock;
 
-/// Returns the time of day.
-pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;
 /// Returns the time that the disk takes for the next batch of the log.
 pub type DiskLatency = Arc<dyn Fn() -> Duration + Send + Sync>;
 

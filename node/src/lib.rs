@@ -1,12 +1,10 @@
-//! A Bailiwick node: it stores data in Raft groups, ranks items and serves routers and other nodes.
+//! A Bailiwick node. It joins its users, its ranking and its cluster, three crates that do not know one another. Here
+//! are the services for routers and peers, the learning between domains, the upkeep and the start.
 
-pub mod authority;
 pub mod backup;
 pub mod blob_transfer;
-pub mod cluster;
 mod components;
 pub mod config;
-pub mod control;
 pub mod domain_order;
 pub mod environment;
 pub mod index_sync;
@@ -14,9 +12,6 @@ pub mod learning;
 pub mod machine;
 mod metrics;
 pub mod operations;
-pub mod peer_rpc;
-pub(crate) mod policy;
-pub mod proofs;
 pub mod service;
 pub mod shards;
 pub mod start;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bailiwick_net::metrics::read_resident_bytes;
+use bailiwick_node_cluster::proofs::RefusalKind;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::crypto::KeyRing as _;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::collector::Collector;
@@ -14,10 +16,8 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
 use crate::index_sync::GenerationEvent;
-use crate::proofs::RefusalKind;
 use crate::service::ClusterService;
 
 /// The metrics of one group. Position and digest are of one moment, so that those of two replicas at the same

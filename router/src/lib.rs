@@ -41,7 +41,7 @@ pub use config::console::{ConsoleConfig, RawConsole};
 pub use config::network;
 pub use config::{ConfigErrors, NodeAddress, RawConfig, RouterConfig, RouterLimits, RoutingConfig};
 pub use http::{openapi, pages};
-pub use state::{Clock, RouterParts};
+pub use state::RouterParts;
 pub use topology::NodeConnector;
 
 use admission::client_address::ClientAddresses;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bailiwick_auth::{KeyMode, TokenVerifier, VerifiedToken, is_server_key};
 use bailiwick_base::TaskSupervisor;
+use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
@@ -86,9 +87,6 @@ pub(crate) struct RouterState {
     pub(crate) tasks: TaskSupervisor,
     pub(crate) clock: Clock,
 }
-
-/// Returns the wall-clock time.
-pub type Clock = Arc<dyn Fn() -> UnixMillis + Send + Sync>;
 
 /// The concurrency permits of one request.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::placement::check_placement;
-use bailiwick_node::cluster::RaftGroup;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_raft::types::{GroupMember, LogVersion};
 use futures::FutureExt as _;
 use rand::seq::IndexedRandom as _;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::placement::check_placement;
-use bailiwick_node::cluster::{RaftGroup, RaftGroups};
+use bailiwick_node_cluster::replication::{RaftGroup, RaftGroups};
 use bailiwick_raft::types::{Membership, RaftId};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;

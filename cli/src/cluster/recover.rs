@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::{GroupId, NodeId, NodeName};
-use bailiwick_node::cluster::{GroupRecovery, plan_recovery};
+use bailiwick_node_cluster::replication::{GroupRecovery, plan_recovery};
 use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;
 

@@ -3,7 +3,7 @@
 use bailiwick_base::secret::FileError;
 use bailiwick_net::pki::PkiError;
 use bailiwick_net::tls::TlsError;
-use bailiwick_node::cluster::RecoveryRefusal;
+use bailiwick_node_cluster::replication::RecoveryRefusal;
 use bailiwick_node_users::crypto::SealError;
 use bailiwick_proto::failure::Failure;
 

@@ -2,6 +2,7 @@
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_cluster::replication::{RaftGroup, TERM_JUMP};
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::store::state::AppliedState;
@@ -11,7 +12,6 @@ use prost::Message as _;
 
 use super::store::{PART_BYTES, run_blocking};
 use super::{BackupError, BackupWriter};
-use crate::cluster::{RaftGroup, TERM_JUMP};
 use crate::upkeep::{find_clock_jump, take_snapshot};
 
 const ENTRIES_PER_OBJECT_MAX: u64 = 16_384;

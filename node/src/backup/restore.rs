@@ -13,6 +13,8 @@ use bailiwick_base::durable;
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::ProcessIdentity;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::replication::TERM_JUMP;
 use bailiwick_node_users::crypto::KeyRing;
 use bailiwick_node_users::decision_log::folder::find_place;
 use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
@@ -32,9 +34,7 @@ use super::reader::{find_unbroken, format_time, open_with_keys};
 use super::recovery_point::RecoveryPoint;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
-use crate::cluster::TERM_JUMP;
 use crate::config::NodeConfig;
-use crate::control::ControlState;
 use crate::start::replicas::open_group;
 use crate::start::wide_machine::WideViews;
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_core::ids::{GroupId, UnixMillis};
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::decision_log::folder::LogExpiry;
 use bailiwick_proto::store::BackupManifest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
@@ -21,7 +22,6 @@ use tokio::sync::Mutex;
 use super::chains::{continues_chain, parse_pair};
 use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
-use crate::cluster::RaftGroup;
 use crate::components::NodeComponents;
 use crate::upkeep::BackupState;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{RpcMethod, RpcTarget};
+use bailiwick_node_cluster::control::ControlView;
 use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{DomainLawRequest, StatementNotice};
@@ -15,7 +16,6 @@ use prost::Message;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{DomainOrder, ORDER_TIMEOUT, is_own_matter};
-use crate::control::ControlView;
 
 /// A lease is renewed at this age.
 const RENEWAL_AGE: Duration = Duration::from_secs(10);

@@ -1,13 +1,13 @@
 //! The runs and models of a domain that is alone. Its first users group has them until `control` is back.
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_node_cluster::control::apply_alone;
 use bailiwick_node_users::schema::FORMAT;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{CircleCommand, HomeLearning, control_command, users_command};
 
 use super::DomainOrder;
-use crate::control::apply_alone;
 
 impl DomainOrder {
     /// Changes this domain's run or models. `allowed_by` goes into the proof.

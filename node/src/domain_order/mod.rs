@@ -8,18 +8,23 @@
 
 mod exchange;
 mod learning;
-mod leases;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bailiwick_base::clock::steady_ticks;
+use bailiwick_base::clock::{Clock, steady_ticks};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_ledger::Ledger;
 use bailiwick_net::Mesh;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::policy::LawLeases;
+use bailiwick_node_cluster::replication::ControlClient;
+use bailiwick_node_users::CommandOutcome;
+use bailiwick_node_users::read::{read_home_learning, read_statements};
+use bailiwick_node_users::schema::FORMAT;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::machine_change::Change as MachineAction;
 use bailiwick_proto::store::statement_body::Content;
@@ -29,14 +34,6 @@ use bailiwick_raft::types::LogVersion;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-pub(crate) use self::leases::LawLeases;
-use bailiwick_node_users::CommandOutcome;
-use bailiwick_node_users::read::{read_home_learning, read_statements};
-use bailiwick_node_users::schema::FORMAT;
-
-use crate::cluster::ControlClient;
-use crate::control::ControlState;
-use crate::environment::Clock;
 use crate::shards::{UserShard, UserShards};
 
 /// The time limit of a read or a write of the domain's order.

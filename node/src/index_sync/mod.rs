@@ -16,11 +16,11 @@ use bailiwick_net::{AnySender, FrameReceiver};
 pub use counts::{GenerationCounters, GenerationEvent};
 pub use task::maintain_index;
 
+use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_ranking::blobs::BlobStore;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 
 use crate::blob_transfer::BlobTransfer;
-use crate::cluster::RaftGroups;
 
 /// Keeps a node's item index in step with the cluster.
 pub struct IndexSync {

@@ -10,6 +10,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeName};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::RpcMethod;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_ranking::blobs::BlobId;
 use bailiwick_node_ranking::catalog::generation::GenerationError;
 use bailiwick_node_ranking::catalog::{FORMAT, generation};
@@ -22,7 +23,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::plan::{self, AttemptOutcome, IndexStatus, PublishedGeneration, SyncAction};
 use super::{GenerationEvent, IndexSync};
-use crate::cluster::RaftGroup;
 
 /// The time between two checks of the index.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);

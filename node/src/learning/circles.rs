@@ -10,6 +10,9 @@ use bailiwick_core::policy::LimitValues;
 use bailiwick_learning::{
     CirclePlan, CircleTerms, LearningLaw, PlannedNoise, PrivacyBudget, PrivacyCost, WIDE_COST_MAX,
 };
+use bailiwick_node_cluster::control::{
+    ControlView, is_running, list_manifests, needs_control, remove_model, total_privacy_cost,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{
     LearningPhase, LearningRun, ModelManifest, Models, StoredCircleTerms,
@@ -18,9 +21,6 @@ use jiff::civil::Date;
 use prost::Message;
 
 use super::{FederatedLearning, privacy_budget};
-use crate::control::{
-    ControlView, is_running, list_manifests, needs_control, remove_model, total_privacy_cost,
-};
 
 pub(crate) fn terms_to_proto(terms: &CircleTerms) -> StoredCircleTerms {
     StoredCircleTerms {

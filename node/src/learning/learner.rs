@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::policy::PolicyResolver;
+use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::models::ModelStore;
 use bailiwick_proto::failure::Failure;
@@ -24,11 +28,7 @@ use super::checkpoint::CheckpointStore;
 use super::circles::terms_from_proto;
 use super::{LearningSettings, UpdateCounter};
 use crate::blob_transfer::BlobTransfer;
-use crate::cluster::RaftGroups;
-use crate::control::ControlState;
 use crate::domain_order::DomainOrder;
-use crate::environment::Clock;
-use crate::policy::PolicyResolver;
 use crate::shards::UserShards;
 
 /// Version of the messages between nodes.
@@ -171,7 +171,9 @@ impl FederatedLearning {
         self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
     }
 
-    pub(crate) fn control_group(&self) -> Result<Arc<crate::cluster::RaftGroup>, Failure> {
+    pub(crate) fn control_group(
+        &self,
+    ) -> Result<Arc<bailiwick_node_cluster::replication::RaftGroup>, Failure> {
         let group = self.groups.get(&bailiwick_core::ids::GroupId::Control);
         group.ok_or_else(|| Failure::new(ErrorKind::Broken, "no control group runs here"))
     }

@@ -59,7 +59,7 @@ pub use participant::contributor::{ContributorError, MaskedContributor};
 pub use participant::key_exchange::{KeyExchange, RunId};
 pub use participant::masks::{PairMasks, RoundAttempt};
 pub(crate) use participant::terms::privacy_budget;
-pub use participant::terms::{Census, PrivacyTerms, default_options, training_options};
+pub use participant::terms::{Census, PrivacyTerms, training_options};
 pub use participant::update_quota::{QuotaExceeded, UpdateCounter, UpdateQuota};
 pub use release::supervise_models;
 pub use settings::LearningSettings;

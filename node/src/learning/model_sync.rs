@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_node_cluster::control::{is_running, list_manifests};
 use bailiwick_node_ranking::models::ServedModel;
 use bailiwick_node_ranking::models::cache::load_shared_model;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ModelManifest;
 use tokio::time::Instant;
 
-use crate::control::{is_running, list_manifests};
 use crate::learning::FederatedLearning;
 
 /// Time between two checks of the control group.

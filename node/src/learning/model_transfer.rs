@@ -6,6 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_node_cluster::control::list_manifests;
 use bailiwick_node_ranking::models::store::model_blob_id;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
@@ -14,7 +15,6 @@ use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
 
-use crate::control::list_manifests;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};
 

@@ -13,6 +13,8 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_net::SharedTrust;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::replication::{StayBook, UpgradeHold};
 use bailiwick_node_users::crypto::{KekRing, SecretKey};
 use bailiwick_proto::address::HostAddress;
 use futures::future::join_all;
@@ -21,9 +23,7 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use crate::cluster::{StayBook, UpgradeHold};
 use crate::config::NodeConfig;
-use crate::control::ControlState;
 use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;
 

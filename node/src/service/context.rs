@@ -4,19 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_auth::TokenVerifier;
+use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::{ApplicableLaw, Service};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::ProcessIdentity;
+use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_users::crypto::EntropySource;
 use bailiwick_node_users::decision_log::{DecisionLog, LogIdKey};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
-
-use crate::environment::Clock;
-use crate::policy::PolicyResolver;
 
 /// A lease that ran out is renewed within about this time, if at all.
 const LEASE_RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -8,6 +8,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, ItemId};
 use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::{DomainSigner, LedgerRefusal};
+use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
 use bailiwick_node_ranking::catalog;
 use bailiwick_node_ranking::catalog::{NO_SUCH_ITEM, read};
 use bailiwick_proto::failure::Failure;
@@ -27,7 +28,6 @@ use tonic::{Request, Response, Streaming};
 
 use super::grpc::{RpcResult, collect_stream};
 use super::{RevisionTracker, ServiceContext};
-use crate::cluster::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
 
 const LOST_LIMIT: &str =
     "the item lost an age limit, a bar, an end or a sensitive mark that it had";

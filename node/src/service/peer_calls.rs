@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
     ErasureRequest, LedgerHead, ReceiptAnswer, ReceiptRequest, ReplayRequest, SliceErasureAnswer,
@@ -15,7 +16,6 @@ use futures::future::BoxFuture;
 use super::{AuditService, ClusterService, ErasureService, LawService, UserService};
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
-use crate::peer_rpc::PeerServices;
 use crate::shards::answer_rows;
 
 fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_proto::export::Exportable;
 use bailiwick_proto::peer::{ReceiptAnswer, ReceiptRequest, SliceErasureRequest, SliceNotice};
 use bytes::Bytes;
 use prost::Message as _;
-
-use crate::control::ControlState;
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;

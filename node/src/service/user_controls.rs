@@ -6,6 +6,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{Consent, SensitiveConsent};
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{CommandTime, ConsentPatch, ConsentState, DeclaredInterests};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::UserRole;
@@ -20,7 +21,6 @@ use super::{
     DecisionFinder, ErasureService, EventService, RevisionTracker, ScanQueue, ServiceContext,
     UserAccess,
 };
-use crate::control::ControlState;
 
 /// Serves the user's own controls.
 pub struct UserService {

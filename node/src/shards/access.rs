@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
+use bailiwick_node_cluster::replication::{
+    CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
+    forward_command, require_log_version,
+};
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{RowReader, prefix_to_end, touch_rows};
 use bailiwick_proto::failure::Failure;
@@ -16,10 +20,6 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::HolderClient;
-use crate::cluster::{
-    CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
-    forward_command, require_log_version,
-};
 
 /// The time limit of a fetch for a request.
 const READ_TIMEOUT: Duration = Duration::from_millis(300);

@@ -8,6 +8,9 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::replication::wire::call_domestic;
+use bailiwick_node_cluster::replication::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::read::copy_rows;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{RowsAnswer, RowsRequest};
@@ -17,10 +20,6 @@ use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::timeout;
-
-use crate::cluster::wire::call_domestic;
-use crate::cluster::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
-use crate::control::ControlState;
 
 /// The bytes of rows after which an answer ends.
 const PAGE_BYTES: usize = 512 << 10;

@@ -21,11 +21,10 @@ use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
+use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::{DEFAULT_TENANT, DomainSecret, UserKey};
-use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserReadError, UserRecord};
-
-use crate::cluster::RaftGroups;
+use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord};
 
 /// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
 #[derive(Clone)]

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::pinned::LocalDomain;
+use bailiwick_node_cluster::policy::{LawLeases, PolicyResolver};
+use bailiwick_node_cluster::replication::{
+    ClockMonitor, ControlClient, HolderPlanner, PeerStatuses, RaftGroup, RaftGroups,
+};
 use bailiwick_node_ranking::blobs::BlobStore;
 use bailiwick_node_ranking::models::ModelStore;
 use bailiwick_node_ranking::recommend::PopularityCache;
@@ -22,18 +26,14 @@ use super::error::StartError;
 use super::groups::{DerivedViews, RunningGroups, StartContext};
 use crate::backup::{BackupStore, BackupWriter};
 use crate::blob_transfer::BlobTransfer;
-use crate::cluster::{
-    ClockMonitor, ControlClient, HolderPlanner, PeerStatuses, RaftGroup, RaftGroups,
-};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
-use crate::domain_order::{DomainOrder, LawLeases};
+use crate::domain_order::DomainOrder;
 use crate::environment::Environment;
 use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers};
 use crate::operations::OperatorService;
-use crate::policy::PolicyResolver;
 use crate::service::recommend::page_key::PageKey;
 use crate::service::{
     AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,

@@ -4,15 +4,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bailiwick_net::VerifiedPeer;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::peer_rpc::PeerRpcHandler;
+use bailiwick_node_cluster::replication::{HelloBuilder, PeerStatuses, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::RaftId;
 
 use super::groups::{DerivedViews, StartContext};
-use crate::cluster::{HelloBuilder, PeerStatuses, RaftGroups};
-use crate::control::ControlState;
-use crate::peer_rpc::PeerRpcHandler;
 
 impl StartContext<'_> {
     pub(super) fn build_hello(

@@ -10,6 +10,11 @@ use bailiwick_auth::TokenVerifier;
 use bailiwick_base::{TaskSupervisor, durable};
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
+use bailiwick_node_cluster::authority::MessageGate;
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::peer_rpc::PeerRpcHandler;
+use bailiwick_node_cluster::proofs::RefusalCounters;
+use bailiwick_node_cluster::replication::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::keys::receipt_public_key;
 use bailiwick_node_users::crypto::{KeyRing, SecretKey};
@@ -27,15 +32,10 @@ use super::assemble::ServiceKeys;
 use super::error::StartError;
 use super::replicas::{OpenedGroup, ReplicaHost};
 use super::wide_machine::CATALOG_RULES;
-use crate::authority::MessageGate;
-use crate::cluster::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
-use crate::control::ControlState;
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
 use crate::machine::LocalMachine;
-use crate::peer_rpc::PeerRpcHandler;
-use crate::proofs::RefusalCounters;
 
 /// The addresses that a node announces to peers and routers.
 #[derive(Debug, Clone)]

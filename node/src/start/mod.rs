@@ -40,11 +40,11 @@ pub use failure::explain_start_failure;
 pub use groups::AdvertisedAddresses;
 pub use routes::NodeServices;
 
+use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users::crypto::{KeyRing as _, keys};
 
 use crate::backup::BackupRound;
 use crate::backup::{BackupSettings, BackupStore};
-use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
 use crate::environment::Environment;
 pub use crate::environment::system_clock;

@@ -13,6 +13,9 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
+use bailiwick_node_cluster::replication::{
+    HelloBuilder, MembershipKeeper, RaftGroup, exchange_hello, run_pulse,
+};
 use bailiwick_proto::peer::RowsRequest;
 use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
@@ -23,7 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::error::StartError;
 use super::replicas::ReplicaHost;
 use crate::backup::BackupWriter;
-use crate::cluster::{HelloBuilder, MembershipKeeper, RaftGroup, exchange_hello, run_pulse};
 use crate::components::NodeComponents;
 use crate::service::ClusterService;
 use crate::shards::ShardParts;

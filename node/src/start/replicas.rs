@@ -6,14 +6,17 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::Mesh;
+use bailiwick_node_cluster::control::check_command_version;
+use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
+use bailiwick_node_cluster::replication::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
 use bailiwick_node_users as users;
 use bailiwick_node_users::{ItemPopularity, RowCipher, UsersMachine};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::GroupStay;
+use bailiwick_raft::adapter::config;
 use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::membership_guard::build_membership_check;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, GroupStateMachine};
-use bailiwick_raft::adapter::{Raft, config};
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
@@ -23,11 +26,8 @@ use bailiwick_raft::wal::WriteAheadLog;
 use super::error::StartError;
 use super::groups::DerivedViews;
 use super::wide_machine::WideViews;
-use crate::cluster::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
-use crate::control::check_command_version;
 use crate::environment::Environment;
 use crate::machine::LocalMachine;
-use crate::peer_rpc::PeerNetworkFactory;
 
 /// A group before its Raft runs.
 pub(crate) struct OpenedGroup {
@@ -102,7 +102,7 @@ impl ReplicaHost {
             self.machine.stays.last_stay(&id).number
         };
         let raft_id = stay_to_raft_id(self.store.data_dir().raft_id(), stay);
-        let raft = Raft::new(raft_id, Arc::new(config), factory, log, machine.clone()).await;
+        let raft = factory.start_raft(raft_id, config, log, machine.clone()).await;
         let raft = raft.map_err(|error| raft_error(&id, &error))?;
         let (mesh, clock) = (Arc::clone(&self.mesh), Arc::clone(&self.environment.clock));
         let check = self.build_proposal_check(&id, machine.reader());

@@ -5,23 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeId;
+use bailiwick_node_cluster::control::NodeRecord;
+use bailiwick_node_cluster::replication::{
+    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop,
+};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_raft::types::GroupMember;
 use futures::FutureExt as _;
 use openraft::async_runtime::WatchReceiver as _;
-
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::NodeCore;
 use super::groups::AdvertisedAddresses;
 use super::moves::GroupMover;
 use super::registration::NodeRegistration;
-use crate::cluster::{
-    MembershipKeeper, RaftGroup, SeedList, SeedPeer, found_groups, run_hello_loop,
-};
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
-use crate::control::NodeRecord;
 use crate::index_sync::maintain_index;
 use crate::learning::checkpoint::maintain_checkpoints;
 use crate::learning::{

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::GroupId;
+use bailiwick_node_cluster::control::{ControlMachine, ControlState};
+use bailiwick_node_cluster::proofs::{CatalogRules, ProofCheckingMachine, RefusalCounters};
 use bailiwick_node_ranking::catalog::{
     CatalogMachine, ItemCatalog, check_catalog_proposal, decode_catalog_command, domain_keys,
 };
 use bailiwick_raft::store::machine::StateMachine;
 
-/// The catalog's rules for the gate and the proofs.
-pub const CATALOG_RULES: CatalogRules = CatalogRules {
+pub(super) const CATALOG_RULES: CatalogRules = CatalogRules {
     check_command: |command| decode_catalog_command(command).map(drop),
     check_proposal: check_catalog_proposal,
     key_rows: &domain_keys::KEY_ROWS,

@@ -28,11 +28,11 @@ pub use self::rewrite::RewritePace;
 pub(crate) use self::rewrite::take_snapshot;
 pub(crate) use self::status::BackupState;
 pub use self::status::UpkeepStatus;
+use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_users::read::{RowReader, list_erasures, read_last_scan};
 
 use crate::backup::BackupWriter;
 use crate::components::NodeComponents;
-use crate::policy::PolicyResolver;
 use crate::service::ErasureService;
 
 /// The longest pause between two looks at what is due.

@@ -10,6 +10,7 @@ use bailiwick_base::clock::system_clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_SECONDS;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, LogExpiry, remove_expired};
 use bailiwick_node_users::read::{RowReader, read_last_scan};
 use bailiwick_proto::failure::Failure;
@@ -21,7 +22,6 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
 use super::{Upkeep, broken, find_clock_jump};
-use crate::cluster::RaftGroup;
 use crate::shards::UserShard;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_proto::store::CleanMark;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::checked_file::{read_checked, write_checked};
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use crate::cluster::RaftGroups;
 use crate::config::NodeConfig;
 
 /// A rewrite waits this share of its period before it purges the log. Followers have the entries by then.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_node::cluster::RaftGroup;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeName};
-use bailiwick_node::cluster::RaftGroup;
+use bailiwick_node_cluster::replication::RaftGroup;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bailiwick_base::secret;
 use bailiwick_core::ids::{NodeName, UnixMillis};
-use bailiwick_node::cluster::plan_recovery;
 use bailiwick_node::start::NodeCore;
+use bailiwick_node_cluster::replication::plan_recovery;
 use bailiwick_node_users::crypto::{KeyRing as _, SecretKey};
 use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainSigner, SigningKey};
-use bailiwick_node::authority::{MessageGate, RefusalKind};
-use bailiwick_node::cluster::RaftGroup;
-use bailiwick_node::peer_rpc::PeerNetworkFactory;
 use bailiwick_node::start::NodeComponents;
+use bailiwick_node_cluster::authority::MessageGate;
+use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
+use bailiwick_node_cluster::proofs::RefusalKind;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_ranking::catalog::read_item;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::{ControlRow, LedgerEntry};

@@ -8,6 +8,7 @@ use bailiwick_core::circles::LearningCircle;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::{RpcMethod, RpcTarget};
+use bailiwick_node_cluster::control::is_training;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ModelOffer;
 use bailiwick_proto::store::NoteCheckpoint;
@@ -15,7 +16,6 @@ use bailiwick_proto::store::circle_command::Action;
 use futures::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::control::is_training;
 use crate::learning::checkpoint::store::PendingCheckpoint;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};

@@ -1,9 +1,8 @@
 //! Tracks the privacy budget of a run: how many sums are paid for, announced and requested.
 
 use bailiwick_learning::TrainingOptions;
+use bailiwick_node_cluster::control;
 use bailiwick_proto::store::{LearningRun, PrivacyLedger};
-
-use crate::control;
 
 /// Numbers of sums that are paid for in the ledger, announced in `control`, and requested from the domains. A
 /// requested sum counts even if no answer came.

@@ -6,17 +6,17 @@ use bailiwick_core::circles::LearningCircles;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_learning::CircleTerms;
+use bailiwick_node_cluster::control::{default_options, is_automatic, is_training};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningOptions, StartLearning};
 use bailiwick_raft::types::LogVersion;
 
 use super::schedule::{ScheduleWatch, TrainingStatus};
-use crate::control::{is_automatic, is_training};
+use crate::learning::FederatedLearning;
 use crate::learning::circles::{CircleView, terms_to_proto};
 use crate::learning::learner::draw_random_id;
 use crate::learning::participant::terms::privacy_budget;
-use crate::learning::{FederatedLearning, default_options};
 
 /// Returns whether a circle trains a run that a person started.
 fn is_busy(view: &CircleView, terms: &CircleTerms) -> bool {

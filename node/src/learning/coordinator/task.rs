@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
+use bailiwick_node_cluster::control::is_training;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{ClaimRun, LearningRun};
 use tokio::time::{Instant, sleep};
 
-use crate::control::is_training;
 use crate::learning::coordinator::run::coordinate_run;
 use crate::learning::coordinator::schedule::ScheduleWatch;
 use crate::learning::learner::FederatedLearning;

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::policy::LimitValues;
+use bailiwick_node_cluster::control::is_running;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
 use super::FederatedLearning;
-use crate::control::is_running;
 use crate::shards::UserShard;
 
 /// A build counts as at least this long when the pause after it is chosen.

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_learning::{ContrastiveParams, EmbeddingModel, ItemNumbering, TrainingRound};
-use bailiwick_node_users::training::TrainingDataError;
+use bailiwick_node_cluster::control;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::LearningRun;
 use ring::rand::SystemRandom;
 
-use crate::control;
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FederatedLearning, KeyOfferGuard, SessionId};
 use crate::learning::participant::contributor::{ContributorError, MaskedContributor};

@@ -9,14 +9,6 @@ use rand::SeedableRng as _;
 use rand_chacha::ChaCha20Rng;
 use rand_distr::{Distribution as _, StandardNormal};
 
-/// The options of a run that was started without any.
-#[must_use]
-pub fn default_options() -> LearningOptions {
-    let TrainingOptions { dimensions, rounds, seed, people_min, .. } = TrainingOptions::default();
-    let dimensions = u32::try_from(dimensions).unwrap_or(u32::MAX);
-    LearningOptions { dimensions, rounds, seed, people_min, ..LearningOptions::default() }
-}
-
 /// The privacy budget in a run's options. `None` if they have none, or an invalid one.
 pub(crate) fn privacy_budget(asked: &LearningOptions) -> Option<PrivacyBudget> {
     PrivacyBudget::new(asked.epsilon?, asked.delta()).ok()

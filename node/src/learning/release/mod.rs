@@ -15,6 +15,7 @@ use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_cluster::control::is_running;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{AdoptModel, LearningRun, ModelManifest, StopRun, WithdrawModel};
@@ -23,7 +24,6 @@ use tokio::time::sleep;
 use self::evaluation::TestItems;
 use super::FederatedLearning;
 use super::learner::CALL_TIMEOUT;
-use crate::control::is_running;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_secs(2);

@@ -12,6 +12,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_cluster::replication::wire::call_domestic;
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
@@ -24,7 +25,6 @@ use prost::Message as _;
 
 use super::AuditService;
 use super::probe::MadeUpPerson;
-use crate::cluster::wire::call_domestic;
 use crate::metrics::NodeMetrics;
 use crate::service::user::access::LocalUser;
 

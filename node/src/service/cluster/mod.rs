@@ -14,6 +14,8 @@ use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_node_cluster::control::{ControlState, ControlView};
+use bailiwick_node_cluster::replication::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
@@ -28,8 +30,6 @@ use tonic::{Request, Response};
 use super::ServiceContext;
 use super::grpc::RpcResult;
 use super::remote_domain::call_node;
-use crate::cluster::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
-use crate::control::{ControlState, ControlView};
 use crate::domain_order::DomainOrder;
 use crate::machine::{LocalMachine, Severity};
 
@@ -253,7 +253,7 @@ impl ClusterService {
         answers: &BTreeMap<NodeId, v1::ClusterStatus>,
     ) -> v1::DomainStatus {
         let nodes = view.nodes.values().filter(|node| node.site.domain == *domain);
-        let status = |node: &crate::control::NodeRecord| {
+        let status = |node: &bailiwick_node_cluster::control::NodeRecord| {
             let name = &node.site.node_id();
             let told = node_status(
                 name,

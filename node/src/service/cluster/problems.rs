@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, GroupId, NodeId};
 use bailiwick_core::limits;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::sleep;
 
 use super::ClusterService;
-use crate::cluster::RaftGroup;
 use crate::machine::{NodeProblem, Severity};
 
 /// A replica that was last confirmed longer ago than this has not caught up.

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::ids::NodeId;
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::sleep;
 
 use super::ClusterService;
-use crate::cluster::RaftGroup;
 
 /// For this long a node assumes that some peer can answer. Later it must have heard so.
 const BENEFIT_OF_DOUBT: Duration = Duration::from_secs(5);

@@ -7,13 +7,13 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
     ApplicableLaw, EventPlacement, HomeStatus, RequestFacts, decide_with,
 };
+use bailiwick_node_cluster::replication::GroupError;
 use bailiwick_node_users::CommandOutcome;
-use bailiwick_node_users::event_buffer::{BufferError, BufferedBatch, DeliveryOutcome};
+use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
 use super::{EventService, PendingEvents, RecordError, build_response};
-use crate::cluster::GroupError;
 
 impl EventService {
     /// Buffers sealed events until their group has a quorum again. The consent of that later moment decides whether

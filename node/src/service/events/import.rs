@@ -13,6 +13,7 @@ use bailiwick_core::policy::{
     AgeAssurance, Consent, Decision, EventPlacement, GlobalPrivacyControl, LimitKind, decide_with,
 };
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
     AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ConsentState, EventKind, KnownUser,
     StoredRequestFacts, UserAnswer as _, UserClaim, UserEvent,
@@ -29,7 +30,6 @@ use tonic::{Request, Response, Streaming};
 use super::orders::OrderLines;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
-use crate::control::ControlState;
 use crate::service::grpc::{RpcResult, collect_stream};
 use crate::service::user::access::LocalUser;
 

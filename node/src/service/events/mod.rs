@@ -40,6 +40,7 @@ use tonic::{Request, Response};
 pub use self::import::ImportService;
 #[cfg(any(feature = "mutants", debug_assertions))]
 use super::CatalogService;
+use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
@@ -51,8 +52,6 @@ use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
-use crate::cluster::ClockMonitor;
-use crate::cluster::RaftGroup;
 
 /// The events of one request that are not stored yet.
 struct PendingEvents {

@@ -12,6 +12,8 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::replication::wire::call_domestic;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
 use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
@@ -23,8 +25,6 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
-use crate::cluster::wire::call_domestic;
-use crate::control::ControlState;
 use crate::service::UserAccess;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;

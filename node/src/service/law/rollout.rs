@@ -11,6 +11,8 @@ use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
 use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::replication::{ClockMonitor, ControlClient};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::DomainStatement;
@@ -21,8 +23,6 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{ClockMonitor, ControlClient};
-use crate::control::ControlState;
 use crate::domain_order::DomainOrder;
 use crate::service::ServiceContext;
 use crate::service::remote_domain::call_node;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_node_cluster::control::{OptionOutOfBounds, check_options, default_options};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::circle_command::Action;
@@ -20,8 +21,7 @@ use tonic::{Request, Response};
 
 use super::ServiceContext;
 use super::grpc::RpcResult;
-use crate::control::{OptionOutOfBounds, check_options};
-use crate::learning::{FederatedLearning, default_options};
+use crate::learning::FederatedLearning;
 
 /// The default delta: the probability that a run reveals more than its epsilon allows.
 const DELTA_DEFAULT: f64 = 1e-6;

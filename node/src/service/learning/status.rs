@@ -5,6 +5,7 @@ use std::time::Duration;
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
 use bailiwick_core::ranking::{BlendPart, Blends, Occasion};
 use bailiwick_learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
+use bailiwick_node_cluster::control;
 use bailiwick_proto::peer::Serving;
 use bailiwick_proto::store::{self, LearningPhase, ModelManifest};
 use bailiwick_proto::v1;
@@ -13,7 +14,6 @@ use futures::future::join_all;
 
 use super::TrainingService;
 use super::card::{model_to_proto, model_with_card};
-use crate::control;
 use crate::learning::circles::{CircleView, terms_from_proto};
 use crate::learning::privacy_budget;
 

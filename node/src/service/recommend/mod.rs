@@ -17,6 +17,7 @@ use bailiwick_core::policy::{
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
     HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput, ShownItems,
@@ -42,7 +43,6 @@ use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
-use crate::control::ControlState;
 use crate::service::recommend::page_key::PageKey;
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.

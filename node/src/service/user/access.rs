@@ -8,6 +8,7 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, Subject};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
+use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
 use bailiwick_node_users::consent_receipt::ReceiptSigner;
 use bailiwick_node_users::crypto::UserKey;
@@ -21,7 +22,6 @@ use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 
-use crate::cluster::{CommittedCommand, GroupError};
 use crate::service::audit::UnsentCensus;
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};

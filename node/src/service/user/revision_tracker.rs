@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::limits;
+use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::revision::{GroupIncarnation, GroupRevision, RevisionKeys};
 use bailiwick_proto::failure::Failure;
 
-use crate::control::ControlState;
 use crate::shards::UserShards;
 
 /// Mints revisions of the groups that this node reads, and waits for them.

@@ -167,7 +167,7 @@ async fn only_enough_noise_widens_a_circle_whatever_another_domain_claims() {
     };
     let start = StartLearning {
         run: vec![7; 16],
-        options: Some(bailiwick_node::learning::default_options()),
+        options: Some(bailiwick_node_cluster::control::default_options()),
         terms: Some(terms),
     };
     world.components(US).learning.propose_action(Action::Start(start)).await.unwrap();

@@ -11,17 +11,18 @@ use std::time::{Duration, Instant};
 
 use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_base::TaskSupervisor;
+use bailiwick_base::clock::Clock;
 use bailiwick_core::ids::{DomainId, NodeName, UnixMillis};
 use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
-use bailiwick_node::cluster::SeedPeer;
 use bailiwick_node::config::{NodeConfig, RankingConfig};
-use bailiwick_node::environment::{Clock, Environment, system_clock};
+use bailiwick_node::environment::{Environment, system_clock};
 use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
 use bailiwick_node::start::{
     AdvertisedAddresses, NodeComponents, NodeCore, NodeParts, NodeServices,
 };
+use bailiwick_node_cluster::replication::SeedPeer;
 use bailiwick_node_users::crypto::{EntropySource, SealError, SecretKey, keys};
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::v1::events_server::Events as _;

@@ -1,0 +1,93 @@
+//! Signs a node's commands for the control group, and proposes them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::GroupId;
+use bailiwick_ledger::DomainSigner;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::store::control_command::Change;
+use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement};
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::control::FORMAT;
+use crate::replication::{CommittedCommand, GroupError, RaftGroup};
+
+/// The time limit of one attempt.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A client of the control group, wherever its leader is.
+pub struct ControlClient {
+    /// The control group.
+    pub group: Arc<RaftGroup>,
+    /// Signs for this node's domain.
+    pub signer: Arc<DomainSigner>,
+}
+
+impl ControlClient {
+    fn encode_command(&self, change: Change, allowed_by: &str) -> Bytes {
+        let has_signature = matches!(change, Change::Statement(_));
+        let command =
+            ControlCommand { format: FORMAT, at_ms: 0, change: Some(change) }.encode_to_vec();
+        match has_signature {
+            true => command.into(),
+            false => self.signer.add_proof(&GroupId::Control, command, allowed_by).into(),
+        }
+    }
+
+    /// Proposes a change once. Afterwards this node's own view has it. `allowed_by` goes into the proof.
+    ///
+    /// # Errors
+    /// [`Failure`] if the group refuses the change, or can't be reached.
+    pub async fn commit(&self, change: Change, allowed_by: &str) -> Result<(), Failure> {
+        let done =
+            self.group.propose(self.encode_command(change, allowed_by), PROPOSE_TIMEOUT).await?;
+        read_outcome(&done)?;
+        let applied = self.group.wait_applied(done.log_index, PROPOSE_TIMEOUT).await;
+        // The change is made. A failure of kind `unavailable` would say that it is not.
+        Ok(applied.map_err(|_| GroupError::Uncertain { group: GroupId::Control })?)
+    }
+
+    /// Proposes a statement once.
+    ///
+    /// # Errors
+    /// As [`ControlClient::commit`].
+    pub async fn commit_statement(&self, statement: DomainStatement) -> Result<(), Failure> {
+        self.commit(Change::Statement(statement), "").await
+    }
+
+    /// Proposes a change until the group takes or refuses it. The node need not be a member yet. Returns the log index.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub async fn commit_with_retries(&self, change: Change) -> Result<u64, Failure> {
+        let command = self.encode_command(change, "the start of a node");
+        loop {
+            match self.group.propose_anywhere(command.clone(), PROPOSE_TIMEOUT).await {
+                Ok(done) => return read_outcome(&done).map(|()| done.log_index),
+                Err(GroupError::Refused(failure))
+                    if matches!(failure.kind, ErrorKind::Refused | ErrorKind::Invalid) =>
+                {
+                    return Err(failure);
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "the control group did not take a change yet")
+                }
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+fn read_outcome(done: &CommittedCommand) -> Result<(), Failure> {
+    let outcome = ControlOutcome::decode(done.outcome.clone());
+    let outcome = outcome.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+    let kind = ErrorKind::ALL.into_iter().find(|kind| kind.as_str() == outcome.kind);
+    match outcome.refused.as_str() {
+        "" => Ok(()),
+        why => Err(Failure::new(kind.unwrap_or(ErrorKind::Refused), why)),
+    }
+}

@@ -1,0 +1,169 @@
+//! A node that is drained or stops gives its groups to others. So no group has to wait for an election.
+
+use std::time::Duration;
+
+use bailiwick_core::ids::NodeId;
+use bailiwick_net::RpcMethod;
+use bailiwick_raft::adapter::message_target;
+use bailiwick_raft::types::codec::Encode as _;
+use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId, TypeConfig, Vote};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::TransferLeaderRequest;
+
+use super::pulse::pulse_of;
+use super::{ClockMonitor, PeerStatuses, RaftGroup, wire};
+use crate::replication::membership::bootstrap::log_version_of;
+
+/// The longest wait for the heir. After that, an election finds a leader.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl RaftGroup {
+    /// Takes the group from a leader of release `be7b9ea`, which would stop without handing it over. Of the voters that
+    /// have a newer release, the first one does so.
+    pub(super) async fn relieve_first_release(&self, statuses: &PeerStatuses) {
+        let is_newer = |node: &NodeId| {
+            statuses.read_hello(node, |hello, _| log_version_of(hello) > LogVersion::FIRST)
+        };
+        if !self.has_live_leader()
+            || self.leader().is_none_or(|(_, leader)| is_newer(&leader) != Some(false))
+        {
+            return;
+        }
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let members = metrics.membership_config.membership();
+        let first = members.voter_ids().find(|id| {
+            let node = members.get_node(id).map(GroupMember::node_id);
+            *id == metrics.id
+                || node.is_some_and(|node| {
+                    is_newer(&node) == Some(true) && self.mesh.is_connected(&node)
+                })
+        });
+        // With a shorter log than the leader's, this node would depose it and not win.
+        if first == Some(metrics.id) && self.read_barrier(HANDOVER_TIMEOUT).await.is_ok() {
+            tracing::info!(group = %self.id(), "taking the lead from the former release");
+            self.take_lead(metrics.vote).await;
+        }
+    }
+
+    /// Stands for election against the leader that has `leader_vote`.
+    ///
+    /// That leader takes writes meanwhile. One that is under way lets this node lose, and the leader is deposed all the
+    /// same. It is then asked to stand again at once, since the group would otherwise wait seconds for an election.
+    pub async fn take_lead(&self, leader_vote: Vote) {
+        let (own_id, leader_id) = (*self.raft().node_id(), leader_vote.leader_id.voted_for);
+        let order = TransferLeaderRequest::new(leader_vote, own_id, None);
+        let _ = self.raft().handle_transfer_leader(order).await;
+        let waiting = self.raft().wait(Some(pulse_of(self.id()) / 2));
+        let _ =
+            waiting.metrics(|now| now.vote > leader_vote && now.vote.committed, "a leader").await;
+        let now = self.raft().metrics().borrow_watched().clone();
+        let has_lost = now.vote.leader_id.voted_for == own_id && !now.vote.committed;
+        let leader = now.membership_config.membership().get_node(&leader_id);
+        let Some(leader) = leader.filter(|_| has_lost).map(GroupMember::node_id) else { return };
+        tracing::info!(group = %self.id(), "giving the lead back");
+        let order = TransferLeaderRequest::<TypeConfig>::new(now.vote, leader_id, None);
+        let (method, body) =
+            (RpcMethod::Transfer, message_target::add_target(leader_id, &order.encode()));
+        let sent = wire::call_peer(&self.mesh, &leader, method, self.id(), body, HANDOVER_TIMEOUT);
+        if let Err(error) = sent.await {
+            tracing::warn!(group = %self.id(), %error, "the lead was not given back");
+        }
+    }
+
+    /// Hands the group to the voter with the longest log among those that `may_lead`, if this node leads.
+    pub async fn hand_over(&self, may_lead: impl Fn(&NodeId) -> bool) {
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let (members, Some(replication)) =
+            (metrics.membership_config.membership(), &metrics.replication)
+        else {
+            return;
+        };
+        let others = members.voter_ids().filter(|id| *id != metrics.id);
+        let fit = others.filter(|id| {
+            let node = members.get_node(id).map(|member| member.node_id());
+            node.is_some_and(|node| self.mesh.is_connected(&node) && may_lead(&node))
+        });
+        let matched = fit.filter_map(|id| Some((*replication.get(&id)?.as_ref()?, id)));
+        let Some((_, heir)) = matched.max() else { return };
+        tracing::info!(group = %self.id(), "handing over");
+        if self.raft().trigger().transfer_leader(heir).await.is_err() {
+            return;
+        }
+        // The writes that this node has begun get their answers once it has applied them.
+        let waiting = self.raft().wait(Some(HANDOVER_TIMEOUT));
+        let handed = waiting.metrics(
+            |now| {
+                now.current_leader.is_some_and(|leader| leader != now.id)
+                    && now.last_applied.is_some_and(|id| id.leader_id.term > metrics.current_term)
+            },
+            "a new leader",
+        );
+        if handed.await.is_err() {
+            tracing::warn!(group = %self.id(), "the group was not handed over in time");
+        }
+    }
+
+    /// Hands the group over to a voter whose clock is right, if this node leads the group.
+    pub async fn yield_leadership(&self, clock_monitor: &ClockMonitor) {
+        let raft = self.raft();
+        if !self.is_leader() {
+            return;
+        }
+        let metrics = raft.metrics().borrow_watched().clone();
+        let replication = metrics.replication.unwrap_or_default();
+        let successor = choose_successor(
+            metrics.membership_config.membership(),
+            |id| Some(replication.get(&id)?.as_ref()?.index),
+            |name| clock_monitor.is_peer_right(name),
+        );
+        let Some(successor) = successor else { return };
+        tracing::warn!(group = %self.id(), successor, "hands over, since its clock is wrong");
+        if let Err(error) = raft.trigger().transfer_leader(successor).await {
+            tracing::debug!(group = %self.id(), %error, "the group was not handed over");
+        }
+    }
+}
+
+/// Returns the voter with the newest log among those whose clock is right. `log_index` returns the last entry that a
+/// member is known to have.
+fn choose_successor(
+    membership: &Membership,
+    log_index: impl Fn(RaftId) -> Option<u64>,
+    is_clock_right: impl Fn(&NodeId) -> bool,
+) -> Option<RaftId> {
+    let is_right =
+        |id: &RaftId| membership.get_node(id).is_some_and(|m| is_clock_right(&m.node_id()));
+    membership.voter_ids().filter(is_right).max_by_key(|id| log_index(*id))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use bailiwick_core::placement::NodeLocation;
+    use bailiwick_raft::types::{GroupMember, LogVersion};
+
+    use super::*;
+
+    /// Nodes 1 to 3 vote, and node 4 only follows. Node 1 leads with a wrong clock.
+    #[test]
+    fn a_group_goes_to_a_voter_whose_clock_is_right() {
+        let member = |id: RaftId| {
+            let location = NodeLocation {
+                name: format!("eu-west-{id}").parse().unwrap(),
+                domain: "eu".parse().unwrap(),
+                region: "eu-west".parse().unwrap(),
+            };
+            (id, GroupMember::new(location, LogVersion::NEWEST))
+        };
+        let nodes: BTreeMap<RaftId, GroupMember> = (1..=4).map(member).collect();
+        let membership = Membership::new(vec![[1, 2, 3].into()], nodes).unwrap();
+        let choose = |right: &[&str]| {
+            let log_index = |id: RaftId| (id > 1).then_some(100 - id);
+            choose_successor(&membership, log_index, |node| right.contains(&node.name.as_str()))
+        };
+        assert_eq!(choose(&["eu-west-2", "eu-west-3", "eu-west-4"]), Some(2));
+        assert_eq!(choose(&["eu-west-3", "eu-west-4"]), Some(3));
+        assert_eq!(choose(&["eu-west-4"]), None);
+    }
+}

@@ -1,0 +1,34 @@
+//! Raft between nodes: the groups, their membership, and the bootstrap of a cluster.
+
+pub(crate) mod clock_monitor;
+mod control_client;
+mod freshness;
+mod group;
+mod groups;
+mod handover;
+mod hello;
+mod lag;
+mod membership;
+mod pulse;
+mod reads;
+mod recovery;
+pub mod wire;
+
+pub use clock_monitor::ClockMonitor;
+pub use control_client::ControlClient;
+pub(crate) use freshness::Moment;
+pub use group::{CommittedCommand, GroupError, ProposalCheck, RaftGroup};
+pub use group::{HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, forward_command, require_log_version};
+pub use groups::RaftGroups;
+pub use hello::exchange_hello;
+pub use hello::{HelloBuilder, PeerStatuses, run_hello_loop};
+pub use membership::MembershipKeeper;
+pub use membership::bootstrap::found_groups;
+pub use membership::holders::HolderPlanner;
+pub use membership::seeds::{SeedList, SeedPeer};
+pub use membership::stays::StayBook;
+pub use membership::upgrade_hold::UpgradeHold;
+pub(crate) use pulse::HEALTHY_AGE_MAX;
+pub use pulse::run_pulse;
+pub use recovery::TERM_JUMP;
+pub use recovery::{GroupRecovery, RecoveryRefusal, plan_recovery};
