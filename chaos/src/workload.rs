@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_client::ClientError;
+use bailiwick_cli_client::ClientError;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::Cluster;
 use bailiwick_tests::person::{TestUser, recommend_request};
@@ -91,7 +91,7 @@ impl Workload {
                 match user.send_events("eu", &body).await {
                     Ok(raw) if matches!(raw.status.as_u16(), 200 | 202) => {
                         let said =
-                            bailiwick_client::parse_response::<v1::RecordEventsResponse>(&raw);
+                            bailiwick_cli_client::parse_response::<v1::RecordEventsResponse>(&raw);
                         let stored =
                             said.map_or_else(|error| error.to_string(), |said| said.stored);
                         self.ledger.mark_acknowledged(name, &id, &stored);

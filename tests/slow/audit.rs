@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
 use bailiwick_tests::person::{TestUser, recommend_request};

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};

@@ -32,13 +32,13 @@ async fn takes(user: &TestUser<'_>, items: &[String]) -> Option<String> {
     let events: Value = items.iter().map(like).collect();
     let raw = user.store_events(&events).await;
     assert_eq!(raw.status, 200);
-    bailiwick_client::parse_response::<v1::RecordEventsResponse>(&raw).unwrap().revision
+    bailiwick_cli_client::parse_response::<v1::RecordEventsResponse>(&raw).unwrap().revision
 }
 
 /// Runs `bailiwick learn` against a domain's router, and returns its JSON.
 fn learn(cluster: &Cluster, words: &[&str]) -> Value {
     let file = cluster.state_dir().join("operator.token");
-    let args = bailiwick_client::dev::TokenArgs {
+    let args = bailiwick_cli_client::dev::TokenArgs {
         scope: "cluster:admin".into(),
         ..cluster.token_args("operator", "US-CA")
     };
@@ -51,8 +51,8 @@ fn learn(cluster: &Cluster, words: &[&str]) -> Value {
     serde_json::from_slice(&done.stdout).unwrap()
 }
 
-fn connect_operator(cluster: &Cluster) -> bailiwick_client::ApiClient {
-    let args = bailiwick_client::dev::TokenArgs {
+fn connect_operator(cluster: &Cluster) -> bailiwick_cli_client::ApiClient {
+    let args = bailiwick_cli_client::dev::TokenArgs {
         scope: "cluster:admin".into(),
         ..cluster.token_args("operator", "EU-DE")
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_client::{encode_lines, learning, parse_response};
+use bailiwick_cli_client::{encode_lines, learning, parse_response};
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::add_items;
@@ -56,7 +56,7 @@ impl Shop {
     }
 
     async fn import(&self, (domain, home): (&str, &str), rows: &[Value]) {
-        let args = bailiwick_client::dev::TokenArgs {
+        let args = bailiwick_cli_client::dev::TokenArgs {
             scope: "import".into(),
             ..self.cluster.token_args("importer", home)
         };

@@ -71,7 +71,7 @@ async fn members(cluster: &Cluster) -> BTreeMap<String, Vec<(String, String)>> {
 
 /// Returns the sum of a node's counter over all labels.
 async fn counter(cluster: &Cluster, node: &str, metric: &str) -> u64 {
-    let client = bailiwick_client::ApiClient::new(&cluster.admin_url(node)).unwrap();
+    let client = bailiwick_cli_client::ApiClient::new(&cluster.admin_url(node)).unwrap();
     let raw = client.send(http::Method::GET, "/metrics", bytes::Bytes::new()).await.unwrap();
     let text = String::from_utf8(raw.body.to_vec()).unwrap();
     let lines = text.lines().filter(|line| !line.starts_with('#') && line.contains(metric));

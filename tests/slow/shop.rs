@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use bailiwick_client::learning;
+use bailiwick_cli_client::learning;
 use bailiwick_core::rng::SplitMix64;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};

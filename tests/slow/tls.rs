@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog::{self, item_id};
 use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_ROUTERS};
 use bailiwick_tests::person::TestUser;

@@ -7,8 +7,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
-use bailiwick_client::dev::{DevTokenMinter, StateLayout, TokenArgs};
+use bailiwick_cli_client::ApiClient;
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout, TokenArgs};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_demo::dev::{Netns, create_missing_keys};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::ids::ClusterName;
 use bailiwick_demo::dev::Netns;
 use bailiwick_net::pki::{self, CertificateLifetimes};

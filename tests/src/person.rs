@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bailiwick_client::dev::TokenArgs;
-use bailiwick_client::{ApiClient, RawResponse};
+use bailiwick_cli_client::dev::TokenArgs;
+use bailiwick_cli_client::{ApiClient, RawResponse};
 use bailiwick_core::ids::Subject;
 use bailiwick_core::policy::{AgeAssurance, AgeBand};
 use bailiwick_proto::v1;
@@ -210,7 +210,7 @@ impl<'a> TestUser<'a> {
     /// If home does not accept it.
     pub async fn send_event(&self, id: &str, kind: &str, item: &str) -> v1::RecordEventsResponse {
         let events = json!([{ "id": id, "kind": kind, "item": item }]);
-        bailiwick_client::parse_response(
+        bailiwick_cli_client::parse_response(
             &self.send_events(&self.home_domain(), &events).await.unwrap(),
         )
         .unwrap()

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
 use bailiwick_tests::wait::eventually;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use bailiwick_client::dev::TokenArgs;
-use bailiwick_client::{ApiClient, RawResponse};
+use bailiwick_cli_client::dev::TokenArgs;
+use bailiwick_cli_client::{ApiClient, RawResponse};
 use bailiwick_proto::v1;
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
@@ -159,7 +159,7 @@ async fn bad_items_are_told_by_line_and_good_ones_go_in() {
     ];
     let body = lines.iter().map(|(line, _)| line.as_str()).collect::<Vec<_>>().join("\n");
     let raw = operator.send(Method::PUT, "/v1/items", body.into()).await.unwrap();
-    let answer: v1::PutItemsResponse = bailiwick_client::parse_response(&raw).unwrap();
+    let answer: v1::PutItemsResponse = bailiwick_cli_client::parse_response(&raw).unwrap();
     for (number, (line, due)) in (1..).zip(&lines) {
         let found = answer.errors.iter().find(|error| error.line == number);
         let shown: String = line.chars().take(80).collect();
@@ -217,8 +217,8 @@ async fn tokens_are_believed_only_when_all_of_them_holds() {
         format!("{first}{}", &text[1..])
     };
     let elsewhere = tempfile::tempdir().unwrap();
-    let foreign = bailiwick_client::dev::StateLayout::new(elsewhere.path());
-    let forged = bailiwick_client::dev::DevTokenMinter::open(&foreign)
+    let foreign = bailiwick_cli_client::dev::StateLayout::new(elsewhere.path());
+    let forged = bailiwick_cli_client::dev::DevTokenMinter::open(&foreign)
         .unwrap()
         .mint_from_args(&good)
         .unwrap();

@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::ApiClient;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};

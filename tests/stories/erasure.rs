@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bailiwick_client::RawResponse;
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::RawResponse;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::{TestUser, decision_to_line, recommend_request};
@@ -53,7 +53,7 @@ async fn done_everywhere(user: &TestUser<'_>, id: &str, stores: &[&str]) -> v1::
 /// Sends events at home, and returns the answer.
 pub async fn send(user: &TestUser<'_>, events: Value) -> v1::RecordEventsResponse {
     let raw = user.send_events(&user.home_domain(), &events).await.unwrap();
-    bailiwick_client::parse_response(&raw).unwrap()
+    bailiwick_cli_client::parse_response(&raw).unwrap()
 }
 
 /// Sends events in Germany until they are stored there.
@@ -61,7 +61,7 @@ pub async fn stored_abroad(user: &TestUser<'_>, events: &Value) -> v1::RecordEve
     let look = || async {
         let raw = user.send_events("eu", events).await?;
         let answer: v1::RecordEventsResponse =
-            bailiwick_client::parse_response(&raw).map_err(|error| error.to_string())?;
+            bailiwick_cli_client::parse_response(&raw).map_err(|error| error.to_string())?;
         if answer.stored == "linked@eu" { Ok(answer) } else { Err(format!("{answer:?}")) }
     };
     eventually("events are stored in Germany", LONG, look).await.0

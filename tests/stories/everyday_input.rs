@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::ApiClient;
+use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog;
 use bailiwick_tests::wait::eventually;
 use flate2::write::GzEncoder;

@@ -1,7 +1,7 @@
 //! A user's last word holds, whichever way and home it came by. And a token opens only its own domain.
 
-use bailiwick_client::dev::TokenArgs;
-use bailiwick_client::{ApiClient, parse_response};
+use bailiwick_cli_client::dev::TokenArgs;
+use bailiwick_cli_client::{ApiClient, parse_response};
 use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::item_id;

@@ -212,7 +212,7 @@ async fn a_change_of_the_catalogue_is_in_the_next_answer() {
     let list = ida.recommend("eu", &request).await;
     assert!(item_ids(&list).contains(&"opera-new"), "{:?}", item_ids(&list));
     let raw = operator.send(Method::DELETE, "/v1/items/opera-new", Bytes::new()).await.unwrap();
-    let gone: v1::DeleteItemResponse = bailiwick_client::parse_response(&raw).unwrap();
+    let gone: v1::DeleteItemResponse = bailiwick_cli_client::parse_response(&raw).unwrap();
     let request = v1::RecommendRequest { revision: Some(gone.revision), ..recommend_request(1000) };
     assert!(!item_ids(&ida.recommend("eu", &request).await).contains(&"opera-new"));
     let raw = operator.send(Method::DELETE, "/v1/items/opera-new", Bytes::new()).await.unwrap();

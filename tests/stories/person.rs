@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::{TestUser, recommend_request};

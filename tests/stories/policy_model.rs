@@ -50,7 +50,7 @@ async fn a_minor_gets_followed_creators_and_only_follows_and_blocks_are_kept() {
     let events =
         ["view", "like", "follow"].map(|kind| json!({"id": kind, "kind": kind, "item": "old"}));
     let mixed: v1::RecordEventsResponse =
-        bailiwick_client::parse_response(&kim.send_events("us", &json!(events)).await.unwrap())
+        bailiwick_cli_client::parse_response(&kim.send_events("us", &json!(events)).await.unwrap())
             .unwrap();
     assert_eq!((mixed.accepted, mixed.stored.as_str()), (3, "linked@us"));
     assert_eq!(kim.send_event("like-2", "like", "new").await.stored, "aggregate");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_tests::person::TestUser;
 use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};

@@ -154,7 +154,7 @@ async fn a_killed_leader_brings_nobody_back() {
     let everywhere = || async {
         let raw = ask(http::Method::GET, &path).await?;
         let found: v1::Erasure =
-            bailiwick_client::parse_response(&raw).map_err(|error| error.to_string())?;
+            bailiwick_cli_client::parse_response(&raw).map_err(|error| error.to_string())?;
         let over = |member: &v1::MemberErasure| {
             let gone = |store: &&v1::StoreErasure| ["rows", "keys"].contains(&&*store.store);
             member.reachable && member.stores.iter().filter(gone).all(|store| store.done)
@@ -365,7 +365,7 @@ async fn without_a_quorum_events_wait_sealed_and_arrive_once() {
             }
         })
         .await;
-        let answer: v1::RecordEventsResponse = bailiwick_client::parse_response(&raw).unwrap();
+        let answer: v1::RecordEventsResponse = bailiwick_cli_client::parse_response(&raw).unwrap();
         assert_eq!(answer.stored, "buffer@eu");
         if at == 0 {
             println!("the first event was buffered after {:.2} s", took.as_secs_f64());

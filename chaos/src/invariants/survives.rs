@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::Cluster;

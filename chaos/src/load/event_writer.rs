@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bailiwick_tests::catalog::item_id;

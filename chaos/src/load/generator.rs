@@ -4,7 +4,7 @@ use std::io;
 use std::process::Command;
 use std::time::Duration;
 
-use bailiwick_client::{ApiClient, ClientError, RawResponse};
+use bailiwick_cli_client::{ApiClient, ClientError, RawResponse};
 use bailiwick_tests::person::recommend_request;
 use bailiwick_tests::wait::percentile;
 use bytes::Bytes;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_tests::wait::percentile;
 
 use super::cluster::PinnedCluster;

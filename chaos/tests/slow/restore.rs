@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick_chaos::invariants::replicas_agree;
 use bailiwick_chaos::sim::client::SimResponse;
 use bailiwick_chaos::sim::shop::{Shop, ShopHost, ShopTask};
-use bailiwick_client::dev::{StaffMember, TokenArgs};
+use bailiwick_cli_client::dev::{StaffMember, TokenArgs};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_ledger::SigningKey;
 use bailiwick_tests::cluster::Cluster;
@@ -68,7 +68,7 @@ impl ShopHost for RealHost {
     fn staff_keys(&self) -> [SigningKey; 3] {
         ["ada", "ben", "cleo"].map(|name| {
             let file = name.parse::<StaffMember>().unwrap().key_file(&self.0.layout());
-            bailiwick_client::staff_key::read_key(&file).unwrap()
+            bailiwick_cli_client::staff_key::read_key(&file).unwrap()
         })
     }
 

@@ -4,7 +4,7 @@ use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bailiwick_client::{ApiClient, RouterArgs};
+use bailiwick_cli_client::{ApiClient, RouterArgs};
 use bailiwick_core::ids::Jurisdiction;
 use clap::{Args, ValueEnum};
 use serde::Serialize;

@@ -1,6 +1,6 @@
 //! The HTTP and gRPC clients of the bench. Both send the same requests.
 
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -132,7 +132,7 @@ async fn post_json<M: Serialize>(
     if raw.status.is_success() {
         return Ok(raw.body.len());
     }
-    Err(bailiwick_client::parse_response::<serde_json::Value>(&raw)
+    Err(bailiwick_cli_client::parse_response::<serde_json::Value>(&raw)
         .err()
         .map_or("broken", |error| client_error_to_label(&error)))
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bailiwick_auth::TokenSetupError;
-use bailiwick_client::ClientError;
+use bailiwick_cli_client::ClientError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::IdError;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use bailiwick_auth::{NewToken, TokenMinter, TokenScope};
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_core::ids::{Issuer, Subject, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::AgeBand;

@@ -10,7 +10,7 @@
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::secret;
-use bailiwick_client::dev::StateLayout;
+use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::TrustBundle;
 use bailiwick_net::certificates::CertificateAuthority;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bailiwick_client::RouterArgs;
+use bailiwick_cli_client::RouterArgs;
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
     ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress, parse_age_band,

@@ -3,7 +3,7 @@
 //! The catalog knows one SKU of each variant. This index also has their barcodes and row ids.
 
 use bailiwick_base::durable::{self, FileAccess};
-use bailiwick_client::RouterArgs;
+use bailiwick_cli_client::RouterArgs;
 use bailiwick_import::VariantIndex;
 
 use super::error::ImportError;

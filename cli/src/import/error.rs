@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bailiwick_client::ClientError;
+use bailiwick_cli_client::ClientError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_import::{FeedError, ReadError};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bailiwick_client::ClientError;
+use bailiwick_cli_client::ClientError;
 use bailiwick_proto::v1;
 use http::Method;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bailiwick_client::{ApiClient, ClientError, RouterArgs, encode_lines, parse_response};
+use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs, encode_lines, parse_response};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bytes::Bytes;

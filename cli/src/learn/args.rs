@@ -1,6 +1,6 @@
 //! The arguments of `bailiwick learn`.
 
-use bailiwick_client::RouterArgs;
+use bailiwick_cli_client::RouterArgs;
 use bailiwick_core::circles::LearningCircles;
 use bailiwick_proto::v1;
 use clap::{Args, Subcommand};

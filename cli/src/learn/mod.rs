@@ -3,7 +3,7 @@
 mod args;
 mod show;
 
-use bailiwick_client::learning::{self, LearnError};
+use bailiwick_cli_client::learning::{self, LearnError};
 
 pub(crate) use self::args::LearnArgs;
 use self::args::LearnCommand;

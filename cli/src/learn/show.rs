@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use bailiwick_client::learning::format_progress;
+use bailiwick_cli_client::learning::format_progress;
 use bailiwick_proto::v1;
 
 fn format_model(what: &str, model: &v1::LearnedModel) -> String {

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal as _, Write, stdout};
 
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_pages::console::render_audit_file;
 use bailiwick_proto::v1;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};

@@ -7,7 +7,7 @@ mod user;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use bailiwick_client::{ApiClient, ClientError, RouterArgs};
+use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use serde_json::Value;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 
-use bailiwick_client::{ApiClient, ClientError, parse_response};
+use bailiwick_cli_client::{ApiClient, ClientError, parse_response};
 use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
 use serde_json::{Value, json};

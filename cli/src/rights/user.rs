@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use bailiwick_client::{ApiClient, ClientError, RawResponse, parse_response};
+use bailiwick_cli_client::{ApiClient, ClientError, RawResponse, parse_response};
 use bailiwick_pages::console::{describe_user, render_certificate};
 use bailiwick_proto::v1;
 use http::Method;

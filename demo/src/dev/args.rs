@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use bailiwick_client::dev::TokenArgs;
+use bailiwick_cli_client::dev::TokenArgs;
 use clap::{Args, Subcommand};
 
 use crate::dev::netns::Netns;
@@ -28,7 +28,7 @@ pub enum DevCommand {
     Console {
         /// One of the made-up staff.
         #[arg(long = "as", value_name = "PERSON", default_value = "ada")]
-        person: bailiwick_client::dev::StaffMember,
+        person: bailiwick_cli_client::dev::StaffMember,
         /// Folder of the cluster's state.
         #[arg(long, default_value = ".bailiwick")]
         dir: PathBuf,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bailiwick_base::durable::{self, FileAccess};
-use bailiwick_client::dev::StateLayout;
+use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_node::backup::{BackupPlace, BackupSettings, restore_node};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::edge::RestoreOrder;

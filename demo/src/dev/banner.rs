@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use bailiwick_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
 use bailiwick_core::policy::AgeBand;
 
 use super::dataset_summary::{DatasetSummary, ExampleUser};

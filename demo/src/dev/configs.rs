@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bailiwick_auth::{RawTokens, TokenSettings};
-use bailiwick_client::dev::{AUDIENCE, CLIENTS, ISSUER, StateLayout};
+use bailiwick_cli_client::dev::{AUDIENCE, CLIENTS, ISSUER, StateLayout};
 
 use super::plan::{ClusterPlan, DomainPlan, NodePlan, RouterPlan, STATE_CACHE_BYTES};
 use super::{DevError, RunArgs};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use bailiwick_client::dev::StateLayout;
+use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_core::ids::{Jurisdiction, Subject};
 use serde::{Deserialize, Serialize};
 

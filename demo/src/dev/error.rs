@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bailiwick_base::secret::FileError;
-use bailiwick_client::ClientError;
+use bailiwick_cli_client::ClientError;
 use bailiwick_net::pki::PkiError;
 use bailiwick_node_users::crypto::SealError;
 

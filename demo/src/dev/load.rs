@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use bailiwick_client::dev::{DevTokenMinter, StateLayout};
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_core::error_kind::ErrorKind::{Overloaded, Unavailable, Uncertain};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{

@@ -30,7 +30,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bailiwick_base::signal;
-use bailiwick_client::dev::{DevTokenMinter, StaffMember, StateLayout};
+use bailiwick_cli_client::dev::{DevTokenMinter, StaffMember, StateLayout};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::dataset_summary::DatasetSummary;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use bailiwick_base::durable;
-use bailiwick_client::dev::StateLayout;
+use bailiwick_cli_client::dev::StateLayout;
 use bailiwick_ledger::DEFAULT_PACK_FILES;
 
 use super::DevError;

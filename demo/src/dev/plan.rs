@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::durable;
-use bailiwick_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
 use bailiwick_core::ids::{ClusterName, DomainId, Jurisdiction, NodeName, RegionId};
 use bailiwick_net::pki::{self, CertificateLifetimes};
 use bailiwick_net::{ProcessIdentity, ProcessRole};

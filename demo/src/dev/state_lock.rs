@@ -3,7 +3,7 @@
 use std::fs::{self, File, TryLockError};
 
 use bailiwick_base::durable;
-use bailiwick_client::dev::StateLayout;
+use bailiwick_cli_client::dev::StateLayout;
 
 use super::error::DevError;
 
@@ -79,7 +79,7 @@ mod tests {
         // `bailiwick pki` makes such a folder too, with the keys of a real cluster.
         fs::create_dir(layout.pki_dir()).unwrap();
         assert!(lock.remove_cluster(&layout).is_err() && layout.require_cluster().is_err());
-        bailiwick_client::dev::DevTokenMinter::open(&layout).unwrap();
+        bailiwick_cli_client::dev::DevTokenMinter::open(&layout).unwrap();
         assert!(lock.remove_cluster(&layout).unwrap());
         assert!(orders.exists() && !layout.pki_dir().exists());
     }

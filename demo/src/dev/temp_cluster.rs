@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
 
 use super::args::RunArgs;
 use super::create_spinner;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bailiwick_client::{ApiClient, learning};
+use bailiwick_cli_client::{ApiClient, learning};
 use bailiwick_core::ids::{Jurisdiction, Subject};
 use bailiwick_core::policy::AgeBand;
 use bailiwick_demo::dev::TempCluster;

@@ -1,7 +1,7 @@
 //! The errors of `bailiwick eval`.
 
-use bailiwick_client::ClientError;
-use bailiwick_client::learning::LearnError;
+use bailiwick_cli_client::ClientError;
+use bailiwick_cli_client::learning::LearnError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_demo::data::DataError;

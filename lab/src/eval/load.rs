@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_demo::dev::TempCluster;
@@ -40,7 +40,7 @@ pub(super) async fn upload_split(
 /// Repeats a request while the cluster is temporarily unable to take it. The ids in the requests make this safe.
 pub(super) async fn retry<T, F>(mut send: impl FnMut() -> F) -> Result<T, EvalError>
 where
-    F: Future<Output = Result<T, bailiwick_client::ClientError>>,
+    F: Future<Output = Result<T, bailiwick_cli_client::ClientError>>,
 {
     use bailiwick_core::error_kind::ErrorKind;
     let mut attempts = 0;

@@ -10,7 +10,8 @@ use bailiwick_node_ranking::catalog::{
 };
 use bailiwick_raft::store::machine::StateMachine;
 
-pub(super) const CATALOG_RULES: CatalogRules = CatalogRules {
+/// The catalog's rules for the gate and the proofs.
+pub const CATALOG_RULES: CatalogRules = CatalogRules {
     check_command: |command| decode_catalog_command(command).map(drop),
     check_proposal: check_catalog_proposal,
     key_rows: &domain_keys::KEY_ROWS,

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use bailiwick_client::RouterArgs;
-use bailiwick_client::dev::StaffMember;
+use bailiwick_cli_client::RouterArgs;
+use bailiwick_cli_client::dev::StaffMember;
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_ledger::{PublicKey, StaffRole};
 use clap::{Args, Subcommand};

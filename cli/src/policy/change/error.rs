@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use bailiwick_client::ClientError;
-use bailiwick_client::staff_key::KeyFileError;
+use bailiwick_cli_client::ClientError;
+use bailiwick_cli_client::staff_key::KeyFileError;
 use bailiwick_core::error_kind::ErrorKind;
 
 /// The exit code of a change that is stored, but that some nodes may not know yet.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bailiwick_client::staff_key;
+use bailiwick_cli_client::staff_key;
 use bailiwick_ledger::{KeyGrant, PublicKey, StaffAction};
 use bailiwick_proto::v1;
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
-use bailiwick_client::{ApiClient, staff_key};
+use bailiwick_cli_client::{ApiClient, staff_key};
 use bailiwick_ledger::{StaffAction, StaffStatement};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use bailiwick_client::dev::DevTokenMinter;
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::dev::DevTokenMinter;
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_proto::v1;
 use indicatif::ProgressBar;
 use serde::Deserialize;

@@ -18,8 +18,8 @@ mod wording;
 
 use std::sync::{Arc, OnceLock};
 
-use bailiwick_client::dev::{DevTokenMinter, StateLayout};
-use bailiwick_client::{ApiClient, ClientError};
+use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
+use bailiwick_cli_client::{ApiClient, ClientError};
 use bailiwick_core::policy::PackSet;
 
 use super::dataset_summary::DatasetSummary;

@@ -1,6 +1,6 @@
 //! One person at one place, with the clients that speak for that person.
 
-use bailiwick_client::ApiClient;
+use bailiwick_cli_client::ApiClient;
 use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};

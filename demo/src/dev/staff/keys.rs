@@ -1,8 +1,8 @@
 //! The signing keys of the made-up staff.
 
 use bailiwick_base::clock::system_clock;
-use bailiwick_client::dev::{StaffMember, StateLayout};
-use bailiwick_client::{ApiClient, staff_key};
+use bailiwick_cli_client::dev::{StaffMember, StateLayout};
+use bailiwick_cli_client::{ApiClient, staff_key};
 use bailiwick_ledger::{KeyGrant, PublicKey, SigningKey, StaffAction, StaffRole, StaffStatement};
 use bailiwick_proto::v1;
 

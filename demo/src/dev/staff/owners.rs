@@ -3,7 +3,7 @@
 use std::fs;
 
 use bailiwick_base::durable;
-use bailiwick_client::dev::{StaffMember, StateLayout};
+use bailiwick_cli_client::dev::{StaffMember, StateLayout};
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 
 use super::keys::{grant_all_roles, open_key};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bailiwick_client::learning::{self, LearnError};
-use bailiwick_client::{ApiClient, encode_lines, parse_response};
+use bailiwick_cli_client::learning::{self, LearnError};
+use bailiwick_cli_client::{ApiClient, encode_lines, parse_response};
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::limits::EVENTS_MAX;
 use bailiwick_core::policy::AgeBand;

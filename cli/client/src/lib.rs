@@ -1,4 +1,4 @@
-//! The client of a router's HTTP+JSON API, for all commands and tests.
+//! The client of a router's HTTP+JSON API, for all commands and tests. Apps use the packages in `clients/`.
 //!
 //! [`RouterArgs`] are the flags that name a router and a token. Without them a command finds the cluster of
 //! `bailiwick dev` through [`dev`].
