@@ -56,7 +56,7 @@ pub struct DomainRecord {
     pub users_groups: u16,
     /// The public URL of the domain's routers, if it has any.
     pub edge_url: Option<String>,
-    /// A value derived from the row key, which is fixed. Empty in records of release `be7b9ea`.
+    /// A value derived from the row key, which is fixed. Empty in records of release 0.1.
     pub row_key_check: Vec<u8>,
 }
 

@@ -105,7 +105,7 @@ async fn start_node(root: &Path, tokens: TokenSettings, tasks: &TaskSupervisor) 
 /// The release of the router that calls.
 #[derive(Debug, Clone, Copy)]
 enum RouterRelease {
-    /// `be7b9ea`, which sends caller and request in one message.
+    /// Release 0.1, which sends caller and request in one message.
     First,
     /// This release, with a call that needs a node of this version.
     Present(CallVersion),

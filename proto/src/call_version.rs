@@ -10,7 +10,7 @@
 pub struct CallVersion(u32);
 
 impl CallVersion {
-    /// The calls of release `be7b9ea`.
+    /// The calls of release 0.1.
     pub const FIRST: Self = Self(1);
     /// A guardian's token states the child's age, and a rollback names the model to leave.
     pub const SECOND: Self = Self(2);

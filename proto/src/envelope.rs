@@ -1,4 +1,4 @@
-//! The envelope of release `be7b9ea`: one message per method that holds the caller and the request.
+//! The envelope of release 0.1: one message per method that holds the caller and the request.
 //!
 //! Today the caller travels as gRPC metadata, and a node serves the public methods themselves. During an upgrade the
 //! functions here translate for peers that know only the envelope. New methods are not listed here.
@@ -71,7 +71,7 @@ pub struct PublicCall {
 }
 
 impl PublicCall {
-    /// Returns the path and the envelope for a peer of `be7b9ea`; `None` if such a peer lacks the method.
+    /// Returns the path and the envelope for a peer of release 0.1; `None` if such a peer lacks the method.
     #[must_use]
     pub fn to_envelope(&self) -> Option<(String, Bytes)> {
         let public = self.path.strip_prefix(PUBLIC_PACKAGE)?;
@@ -157,7 +157,7 @@ mod tests {
         check("/bailiwick.v1.Person/Export", vec![vec![]], "/bailiwick.edge.v1.Node/Export");
     }
 
-    /// The bytes that a router of `be7b9ea` sent for `GetItemCall { caller: { location: "IN" }, item: "318" }`.
+    /// The bytes that a router of release 0.1 sent for `GetItemCall { caller: { location: "IN" }, item: "318" }`.
     #[test]
     fn an_envelope_of_the_release_is_read() {
         let sent = Bytes::from_static(b"\x0a\x04\x12\x02IN\x12\x03318");

@@ -144,7 +144,7 @@ impl RouterState {
         }
     }
 
-    /// Prefers nodes after release `be7b9ea`. Also returns whether one of that release may have answered.
+    /// Prefers nodes after release 0.1. Also returns whether one of that release may have answered.
     async fn forward_to_newer<R: CheckedRequest, T: Message + Default>(
         &self,
         admitted: &AdmittedRequest,
@@ -160,7 +160,7 @@ impl RouterState {
         }
     }
 
-    /// A node of release `be7b9ea` asks no former home, and does not say so.
+    /// A node of release 0.1 asks no former home, and does not say so.
     pub(crate) async fn erase(
         &self,
         admitted: &AdmittedRequest,
@@ -175,7 +175,7 @@ impl RouterState {
         Ok(receipt)
     }
 
-    /// A node of release `be7b9ea` exports no decisions, and does not say so.
+    /// A node of release 0.1 exports no decisions, and does not say so.
     pub(crate) async fn export(
         &self,
         admitted: &AdmittedRequest,

@@ -166,7 +166,7 @@ impl Scenario {
     pub fn first_log_version(self) -> LogVersion {
         match self {
             Self::Upgrade => LogVersion::FIRST,
-            Self::LateUpgrade => LogVersion::ELEVENTH,
+            Self::LateUpgrade => LogVersion::RELEASE_0_3,
             _ => LogVersion::NEWEST,
         }
     }

@@ -162,7 +162,7 @@ impl DomainOrder {
             let Some(change) = build(self.read_order().await?)? else { return Ok(()) };
             let shard = self.shards.first();
             shard.group.open().await?;
-            shard.group.require_log_version(LogVersion::TWELFTH)?;
+            shard.group.require_log_version(LogVersion::DOMAIN_ORDER)?;
             let command = shard.builder.encode_command(change, (self.clock)());
             let command = command.get_local(&self.local_domain).map_err(Failure::broken)?.clone();
             match CommandOutcome::decode(

@@ -127,7 +127,7 @@ impl OperatorService {
         if !self.cluster.order.takes_content(&content) {
             group.read_barrier(self.cluster.context.time_limits.write_timeout).await?;
         }
-        if group.reader().log_version() < LogVersion::SIXTH {
+        if group.reader().log_version() < LogVersion::MACHINES {
             return Err(Failure::new(
                 ErrorKind::Stale,
                 "this works after `bailiwick cluster finalize-upgrade`",

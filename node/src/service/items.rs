@@ -86,7 +86,7 @@ impl Items for CatalogService {
         let (caller, request) = self.context.accept(request)?;
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
         request.check()?;
-        self.catalog_group()?.require_log_version(LogVersion::FOURTH)?;
+        self.catalog_group()?.require_log_version(LogVersion::NEW_VECTOR_LENGTHS)?;
         let (committed, _) =
             self.change_catalog(Change::ResizeVectors(request.dimensions), &allowed_by).await?;
         let revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
@@ -102,9 +102,9 @@ impl Items for CatalogService {
         let patch = validate::validate_patch(request.clone())?;
         self.check_barred_places(&patch.values)?;
         let group = self.catalog_group()?;
-        let change = match group.require_log_version(LogVersion::EIGHTH) {
+        let change = match group.require_log_version(LogVersion::ATTRIBUTES) {
             Err(_) if patch.is_availability_only() => {
-                group.require_log_version(LogVersion::THIRD)?;
+                group.require_log_version(LogVersion::INSTRUCTIONS)?;
                 let (item, is_available) = validate::validate_item_patch(&request)?;
                 Change::HideItem(HideItem { item: item.to_string(), hidden: !is_available })
             }
@@ -142,7 +142,7 @@ impl CatalogService {
         allowed_by: &str,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
         let group = self.catalog_group()?;
-        let has_shared_keys = group.reader().log_version() < LogVersion::THIRTEENTH;
+        let has_shared_keys = group.reader().log_version() < LogVersion::DOMAIN_KEY_ROWS;
         if has_shared_keys {
             self.check_sku_names(&change)?;
         }
@@ -229,7 +229,7 @@ impl CatalogService {
         patches: Vec<v1::PatchItemRequest>,
         allowed_by: &str,
     ) -> Result<v1::PutItemsResponse, Failure> {
-        self.catalog_group()?.require_log_version(LogVersion::EIGHTH)?;
+        self.catalog_group()?.require_log_version(LogVersion::ATTRIBUTES)?;
         let mut upload = CheckedUpload::default();
         let patches = upload.check_lines(patches, |patch| {
             let patch = validate::validate_patch(patch)?;
@@ -346,9 +346,9 @@ fn log_version_needed(row: &ItemRow) -> LogVersion {
             && row.typed_attributes.is_empty()
             && row.description.is_empty()) =>
         {
-            LogVersion::EIGHTH
+            LogVersion::ATTRIBUTES
         }
-        false => LogVersion::FOURTH,
+        false => LogVersion::NEW_VECTOR_LENGTHS,
         true => LogVersion::FIRST,
     }
 }

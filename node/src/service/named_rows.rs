@@ -24,13 +24,13 @@ impl Rows for CatalogService {
         let (caller, row) = self.context.accept(request)?;
         let checked = validate_row(&row)?;
         if row.experiment.is_some() {
-            self.catalog_group()?.require_log_version(LogVersion::ELEVENTH)?;
+            self.catalog_group()?.require_log_version(LogVersion::REPORT)?;
         }
         let pins = || checked.list_arms().flat_map(|arm| &arm.pins);
         if checked.list_arms().any(|arm| arm.fill.is_some())
             || pins().any(|pin| !pin.with.is_empty())
         {
-            self.catalog_group()?.require_log_version(LogVersion::THIRTEENTH)?;
+            self.catalog_group()?.require_log_version(LogVersion::ROW_CHANGES)?;
         }
         let definition = Some(v1::Row { name: parse_row_name("name", row.name.clone())?, ..row });
         let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
@@ -83,7 +83,7 @@ impl CatalogService {
         change: Change,
     ) -> RpcResult<v1::ChangeRowResponse> {
         let allowed_by = caller.describe_grant(TokenScope::ItemsWrite)?;
-        self.catalog_group()?.require_log_version(LogVersion::EIGHTH)?;
+        self.catalog_group()?.require_log_version(LogVersion::NAMED_ROWS)?;
         let revision = self.change_one(change, &allowed_by, no_such_row).await?;
         Ok(Response::new(v1::ChangeRowResponse { revision, notices: Vec::new() }))
     }

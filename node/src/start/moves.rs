@@ -151,7 +151,7 @@ impl GroupMover {
     ) -> Result<(), StartError> {
         let request = RowsRequest { wants_barrier: true, ..RowsRequest::default() };
         let Ok(answer) = shard.holders.fetch(request, CALL_TIMEOUT).await else { return Ok(()) };
-        let has_left = answer.log_version >= LogVersion::TWELFTH.number()
+        let has_left = answer.log_version >= LogVersion::GROUP_MOVES.number()
             && !answer.members.contains(group.raft().node_id())
             && answer.applied >= group.reader().applied_state().applied_index()
             && !group.has_live_leader();

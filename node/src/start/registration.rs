@@ -1,6 +1,6 @@
 //! A node's first statements: its domain's key and settings, the node itself, its packs, and the first policy keys.
 //!
-//! While some node runs release `be7b9ea`, the log takes no statements. The node then registers unsigned, and makes its
+//! While some node runs release 0.1, the log takes no statements. The node then registers unsigned, and makes its
 //! statements after the last upgrade.
 
 use std::collections::BTreeSet;
@@ -150,14 +150,14 @@ impl NodeRegistrar {
         self.state(self.parts.control_client.signer.joining_content()).await.map(drop)
     }
 
-    /// Does what release `be7b9ea` does, and returns once the log takes statements.
+    /// Does what release 0.1 does, and returns once the log takes statements.
     async fn serve_unsigned(&self) -> Result<(), Failure> {
         let settings = self.commit(Change::PutDomain(self.plan.settings.clone())).await;
         self.catch_up().await;
         self.compare_settings()?;
         self.name_cluster().await;
         let group = &self.parts.control_client.group;
-        let is_unsigned = || group.reader().log_version() < LogVersion::FOURTH;
+        let is_unsigned = || group.reader().log_version() < LogVersion::LEDGER;
         for file in self.read_packs().iter().filter(|file| file.schema() == 1) {
             let is_known = self
                 .parts

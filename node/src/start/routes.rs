@@ -178,7 +178,7 @@ async fn translate_call(mut request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-/// Turns a call of a router of release `be7b9ea` into a public call.
+/// Turns a call of a router of release 0.1 into a public call.
 async fn open_envelope(mut request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let body = axum::body::to_bytes(body, MESSAGE_BYTES_MAX + FRAME_HEADER_BYTES).await;

@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn an_upgrade_keeps_all_skus_and_heals_the_key_that_one_overwrote() {
         let mut replica = SignedCatalog::new();
-        replica.rows.log_version = LogVersion::ELEVENTH;
+        replica.rows.log_version = LogVersion::RELEASE_0_3;
         assert!(replica.is_obeyed("us", 2) && replica.is_obeyed("eu", 1));
         // They fill more than one page, and sort before the key of `us`.
         let boots = (0..=ROWS_PER_PAGE / 64).map(|boot| {
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(replica.list_domain_keys(), [true_key("us", 2)]);
         assert!(replica.find_item("us").is_none());
 
-        replica.rows.log_version = LogVersion::THIRTEENTH;
+        replica.rows.log_version = LogVersion::DOMAIN_KEY_ROWS;
         assert!(replica.is_obeyed("eu", 1));
         assert!(!replica.is_obeyed("us", 3), "the moved key still counts");
         replica.signer = test_signer("us", 2);

@@ -51,7 +51,7 @@ impl Upkeep {
         let mut expired = 0;
         for shard in &self.parts.users.shards().list() {
             let group = &shard.group;
-            if !group.is_leader() || group.reader().log_version() < LogVersion::TENTH {
+            if !group.is_leader() || group.reader().log_version() < LogVersion::EXPIRY {
                 self.status().unreadable_users.lock().remove(group.id());
                 continue;
             }

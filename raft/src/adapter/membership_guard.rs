@@ -88,7 +88,7 @@ mod tests {
             });
             Membership::new(vec![BTreeSet::from([1])], nodes.collect::<BTreeMap<_, _>>()).unwrap()
         };
-        let check = build_membership_check("control".parse().unwrap(), LogVersion::SECOND);
+        let check = build_membership_check("control".parse().unwrap(), LogVersion::HALTING);
         assert_eq!(check(&with([3, 0])), Ok(()));
         assert_eq!(check(&with([2, 7])), Ok(()));
         let refusal = check(&with([3, 4])).unwrap_err().to_string();

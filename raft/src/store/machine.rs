@@ -33,9 +33,9 @@ pub enum CommandDecodeError {
 
 impl CommandDecodeError {
     /// Stops this replica if others may be able to apply the command. In a log of the first version, all replicas
-    /// refuse it, as release `be7b9ea` does.
+    /// refuse it, as release 0.1 does.
     pub fn halt_if_newer(self, at: CommandPosition, view: &StateView<'_>) {
-        if self == Self::Newer && at.log_version >= LogVersion::SECOND {
+        if self == Self::Newer && at.log_version >= LogVersion::HALTING {
             view.halt(self.to_string());
         }
     }

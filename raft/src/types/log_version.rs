@@ -9,50 +9,94 @@ use std::fmt;
 use super::Membership;
 
 /// The version of a group's log: the commands that it may hold, and the rules by which they are applied.
+///
+/// Each constant is named after what its version brings. A version that brings several things has several names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogVersion(u32);
 
 impl LogVersion {
-    /// The version of release `be7b9ea`. Its members state no version.
+    /// The version of release 0.1. Its members state no version.
     pub const FIRST: Self = Self(1);
-    /// Adds two rules. A replica stops at a command that it can't read, and does not refuse it. A second erasure of a
-    /// user keeps the marks of the first one.
-    pub const SECOND: Self = Self(2);
-    /// Adds the event kinds `cart` and `unblock`, instructions without a profile, and a command that hides an item. A
-    /// dislike blocks its item. A replica also stops at an unknown change inside a sealed body.
-    pub const THIRD: Self = Self(3);
-    /// Adds the ledger, proofs of commands, and the rows of policy model 2. Also adds a new length of vectors, and
-    /// erasures that wait for a former home.
-    pub const FOURTH: Self = Self(4);
-    /// Adds learning circles: each domain has its own run, models and privacy ledger.
-    pub const FIFTH: Self = Self(5);
-    /// Adds host names, and statements about machines: drained and removed nodes, invitations, revocations.
-    pub const SIXTH: Self = Self(6);
-    /// Adds the pairs of aggregate orders, the day of aggregate events, the time at which an item was added, packs with
-    /// supports, and runs that another run replaces.
-    pub const SEVENTH: Self = Self(7);
-    /// Adds typed attributes, descriptions, SKUs, partial changes of items, named rows, and all
-    /// kinds of an item's events in a profile.
-    pub const EIGHTH: Self = Self(8);
-    /// Adds the times of a user's answers and facts, rows that a move left behind, the cause and the predecessor of an
-    /// erasure, and hosted places.
-    pub const NINTH: Self = Self(9);
-    /// Adds a user's head and buckets of events, the command `Expire`, the deadline of an erasure, and the event kind
-    /// `undo`.
-    pub const TENTH: Self = Self(10);
-    /// Adds server keys, merged users, the tallies of the report, and rows with an experiment. The last version of
-    /// release 0.3.
-    pub const ELEVENTH: Self = Self(11);
-    /// Keeps a users group on three nodes. A member has a new Raft id for each stay on its node. Each domain orders
-    /// its own law, and learns while it is alone. Adds the desk's cases, complaints, resets, the heads of decision logs,
-    /// and the cells of the regulator's report.
-    pub const TWELFTH: Self = Self(12);
-    /// Gives the domains' keys in the catalog a kind of row of their own. Before, they stood among the SKUs. Adds the
-    /// roles of merged users, departures, linked erasures, the bound on reactions, and the marks of orders.
-    pub const THIRTEENTH: Self = Self(13);
+
+    /// A replica stops at a command that it can't read, and does not refuse it.
+    pub const HALTING: Self = Self(2);
+    /// A second erasure of a user keeps the marks of the first one.
+    pub const REPEATED_ERASURES: Self = Self(2);
+
+    /// The event kinds `cart` and `unblock`, instructions without a profile, and a command that hides an item. A dislike
+    /// blocks its item. A replica also stops at an unknown change inside a sealed body.
+    pub const INSTRUCTIONS: Self = Self(3);
+
+    /// The ledger, and proofs of commands.
+    pub const LEDGER: Self = Self(4);
+    /// The rows of policy model 2.
+    pub const POLICY_MODEL_2: Self = Self(4);
+    /// A new length of vectors.
+    pub const NEW_VECTOR_LENGTHS: Self = Self(4);
+    /// Erasures that wait for a former home.
+    pub const FORMER_HOMES: Self = Self(4);
+
+    /// Learning circles: each domain has its own run, models and privacy ledger.
+    pub const CIRCLES: Self = Self(5);
+
+    /// Host names, and statements about machines: drained and removed nodes, invitations, revocations.
+    pub const MACHINES: Self = Self(6);
+
+    /// The pairs of aggregate orders, and the day of aggregate events.
+    pub const ORDER_PAIRS: Self = Self(7);
+    /// The time at which an item was added.
+    pub const ADDED_TIMES: Self = Self(7);
+    /// Packs with supports.
+    pub const SUPPORTS: Self = Self(7);
+    /// Automatic runs, which another run replaces.
+    pub const AUTOMATIC_RUNS: Self = Self(7);
+
+    /// Typed attributes, descriptions, SKUs, and partial changes of items.
+    pub const ATTRIBUTES: Self = Self(8);
+    /// Named rows.
+    pub const NAMED_ROWS: Self = Self(8);
+    /// All kinds of an item's events in a profile.
+    pub const PROFILE_KINDS: Self = Self(8);
+
+    /// The times of a user's answers and facts, and rows that a move left behind.
+    pub const ANSWER_TIMES: Self = Self(9);
+    /// The cause and the predecessor of an erasure.
+    pub const ERASURE_CAUSES: Self = Self(9);
+    /// Hosted places.
+    pub const HOSTED_PLACES: Self = Self(9);
+
+    /// A user's head and buckets of events, the command `Expire`, and the deadline of an erasure.
+    pub const EXPIRY: Self = Self(10);
+    /// The event kind `undo`.
+    pub const UNDO: Self = Self(10);
+
+    /// Server keys.
+    pub const SERVER_KEYS: Self = Self(11);
+    /// Merged users.
+    pub const MERGES: Self = Self(11);
+    /// The tallies of the report, and rows with an experiment.
+    pub const REPORT: Self = Self(11);
+    /// The last version of release 0.3.
+    pub const RELEASE_0_3: Self = Self(11);
+
+    /// A users group stands on three nodes. A member has a new Raft id for each stay on its node.
+    pub const GROUP_MOVES: Self = Self(12);
+    /// Each domain orders its own law, and learns while it is alone.
+    pub const DOMAIN_ORDER: Self = Self(12);
+    /// The desk's cases, complaints, resets, the heads of decision logs, and the cells of the regulator's report.
+    pub const RIGHTS: Self = Self(12);
+
+    /// The domains' keys in the catalog have a kind of row of their own. Before, they stood among the SKUs.
+    pub const DOMAIN_KEY_ROWS: Self = Self(13);
+    /// The roles of merged users, departures, and linked erasures.
+    pub const PERSONS: Self = Self(13);
+    /// The marks of orders, revenue, the kinds of bought items, purposes of lists, and the bound on reactions.
+    pub const SALES: Self = Self(13);
+    /// A named row's last change, its `fill`, and pins for one product.
+    pub const ROW_CHANGES: Self = Self(13);
 
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self::THIRTEENTH;
+    pub const NEWEST: Self = Self(13);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     #[must_use]

@@ -63,7 +63,7 @@ pub(super) struct FakeNode {
     pub(super) at: NodeAddress,
     script: Arc<Mutex<Script>>,
     seen: Arc<Mutex<Vec<Seen>>>,
-    /// True for a node of release `be7b9ea`, which knows only envelopes.
+    /// True for a node of release 0.1, which knows only envelopes.
     is_old: Arc<AtomicBool>,
     /// The number of calls that an old node did not know.
     unknown_calls: Arc<AtomicUsize>,

@@ -8,7 +8,7 @@ const EVENT: &str = r#"{"events": [{"id": "e1", "item": "318", "kind": "view"}]}
 const RECOMMEND: (&str, &str) = ("POST", "/v1/recommendations");
 const EVENTS: (&str, &str) = ("POST", "/v1/events");
 
-/// Nodes of release `be7b9ea` take caller and request in one message.
+/// Nodes of release 0.1 take caller and request in one message.
 #[tokio::test]
 async fn an_old_node_is_asked_in_its_own_form_also_after_a_failure() {
     let rig = rig("eu", "EU-DE").await;

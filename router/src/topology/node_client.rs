@@ -28,7 +28,7 @@ const UPGRADE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub(crate) struct NodeClient {
     grpc: Grpc<Channel>,
-    /// The last time when the node lacked a public method. It is then of release `be7b9ea`, which takes caller and
+    /// The last time when the node lacked a public method. It is then of release 0.1, which takes caller and
     /// request in one message. Only the answer to a public call clears this.
     lacked_method_at: Arc<Mutex<Option<Instant>>>,
 }
@@ -71,7 +71,7 @@ impl NodeClient {
         answer
     }
 
-    /// Calls a node of release `be7b9ea`.
+    /// Calls a node of release 0.1.
     async fn send_envelope<T: Message + Default>(
         &self,
         call: &PublicCall,

@@ -160,7 +160,7 @@ impl PackFile {
         self.content.translation.as_ref().map_or(&[], |translation| &translation.notes)
     }
 
-    /// Returns the pack and version if release `be7b9ea` accepts the text.
+    /// Returns the pack and version if release 0.1 accepts the text.
     #[must_use]
     pub fn id_in_first_release(text: &str) -> Option<(Jurisdiction, u32)> {
         let (mut reader, document) = read::open_document(text).ok()?;

@@ -237,7 +237,7 @@ impl MessageGate {
         header: &'a [u8],
     ) -> Result<&'a [u8], Failure> {
         let has_proofs = LogVersion::of_membership(meta.last_membership.membership())
-            >= LogVersion::FOURTH
+            >= LogVersion::LEDGER
             || has_domain_keys(group, &self.catalog);
         if group.id().pinned_to().is_some() || !has_proofs {
             return Ok(header);

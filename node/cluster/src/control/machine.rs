@@ -51,7 +51,7 @@ impl ControlMachine {
 
     /// A leader could lower the log's version, so the first statement ends the unsigned time for good.
     fn needs_signatures(&self, at: CommandPosition) -> bool {
-        at.log_version >= LogVersion::FOURTH || self.ledger.lock().position() > 0
+        at.log_version >= LogVersion::LEDGER || self.ledger.lock().position() > 0
     }
 
     fn refuse(&self, at: CommandPosition, why: LedgerRefusal) -> Failure {
@@ -89,7 +89,8 @@ impl ControlMachine {
                 let signed =
                     open_proven_command(&GroupId::Control, at, bytes, domain_key_row, view);
                 let (signed, signer) = signed.map_err(|why| self.refuse(at, why))?;
-                let applied = match (decode(signed, view)?.0, at.log_version >= LogVersion::FIFTH) {
+                let applied = match (decode(signed, view)?.0, at.log_version >= LogVersion::CIRCLES)
+                {
                     (Command::SetClusterVersion(version), _) => put_cluster_version(version, view),
                     (Command::Circle(command), true) => learning::apply_circle_command(
                         &command,

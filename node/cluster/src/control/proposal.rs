@@ -72,12 +72,12 @@ pub fn check_control_proposal(
 pub fn check_command_version(command: &[u8], version: Option<LogVersion>) -> Result<(), Failure> {
     let (needed, what) = match decode_control_command(command) {
         Ok((Command::Statement(statement), _)) => {
-            find_later_version(&statement).unwrap_or((LogVersion::FOURTH, "statements"))
+            find_later_version(&statement).unwrap_or((LogVersion::LEDGER, "statements"))
         }
         Ok((Command::Circle(CircleCommand { action: Some(Action::Resume(_)), .. }), _)) => {
-            (LogVersion::TWELFTH, "runs of a domain alone")
+            (LogVersion::DOMAIN_ORDER, "runs of a domain alone")
         }
-        Ok((Command::Circle(_), _)) => (LogVersion::FIFTH, "learning circles"),
+        Ok((Command::Circle(_), _)) => (LogVersion::CIRCLES, "learning circles"),
         _ => return Ok(()),
     };
     let kind = match version {
@@ -97,8 +97,8 @@ pub fn check_command_version(command: &[u8], version: Option<LogVersion>) -> Res
 pub(super) fn find_later_version(
     statement: &DomainStatement,
 ) -> Option<(LogVersion, &'static str)> {
-    let machines = (LogVersion::SIXTH, "host names and changes of machines");
-    let hosts = (LogVersion::NINTH, "hosted places");
+    let machines = (LogVersion::MACHINES, "host names and changes of machines");
+    let hosts = (LogVersion::HOSTED_PLACES, "hosted places");
     let is_hosting = |statement: StaffStatement| {
         matches!(statement.action, StaffAction::Draft { change: DraftChange::Host { .. }, .. })
     };
@@ -108,10 +108,10 @@ pub(super) fn find_later_version(
         }
         Content::Machine(MachineChange {
             change: Some(Change::AddServerKey(_) | Change::RevokeServerKey(_)),
-        }) => return Some((LogVersion::ELEVENTH, "server keys")),
+        }) => return Some((LogVersion::SERVER_KEYS, "server keys")),
         Content::Machine(_) => return Some(machines),
         Content::SettleStatement(_) => {
-            return Some((LogVersion::TWELFTH, "statements in a domain's own order"));
+            return Some((LogVersion::DOMAIN_ORDER, "statements in a domain's own order"));
         }
         Content::PackFile(pack) => pack.source,
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
@@ -131,13 +131,13 @@ pub(super) fn find_later_version(
         && (is_longer(LimitKind::ProfileDays) || is_longer(LimitKind::EventsDays))
     {
         return Some((
-            LogVersion::TENTH,
+            LogVersion::EXPIRY,
             "packs that keep profiles or events longer than the default",
         ));
     }
     let is_named = |kind| file.limits().iter().any(|limits| limits.values.has_named(kind));
     (is_named(LimitKind::ItemSupportMin) || is_named(LimitKind::PairSupportMin))
-        .then_some((LogVersion::SEVENTH, "packs with item_support_min or pair_support_min"))
+        .then_some((LogVersion::SUPPORTS, "packs with item_support_min or pair_support_min"))
 }
 
 fn pack_domain(source: &str) -> Option<DomainId> {

@@ -1,4 +1,4 @@
-//! Packs, nodes and domains in a log from before the ledger. Each rule must give the rows that release `be7b9ea` gives.
+//! Packs, nodes and domains in a log from before the ledger. Each rule must give the rows that release 0.1 gives.
 
 use bailiwick_core::policy::PackFile;
 use bailiwick_proto::store::control_row::Row;
@@ -35,7 +35,7 @@ pub(super) fn put_node(node: RegisterNode, view: &mut StateView<'_>) -> WrittenR
 }
 
 pub(super) fn put_domain(mut settings: PutDomain, view: &mut StateView<'_>) -> WrittenRow {
-    // Release `be7b9ea` does not know this field.
+    // Release 0.1 does not know this field.
     settings.row_key_check.clear();
     let (domain, _) = DomainRecord::from_proto(&settings).map_err(|why| why.to_string())?;
     let key = ControlKey::Domain(domain.as_str());

@@ -53,7 +53,7 @@ impl LawLeases {
 
     /// Returns whether domains order their own law. Until the upgrade is finalized, `control` orders all.
     pub fn has_own_order(&self) -> bool {
-        self.control_group.reader().log_version() >= LogVersion::TWELFTH
+        self.control_group.reader().log_version() >= LogVersion::DOMAIN_ORDER
     }
 
     /// Returns whether this node's domain has to do without `control`. A clock that jumps does not make it so.

@@ -26,7 +26,7 @@ pub(crate) fn open_proven_command<'a>(
     view: &mut StateView<'_>,
 ) -> Result<(&'a [u8], Option<DomainId>), LedgerRefusal> {
     // A leader writes the memberships, so it could lower the log's version. Proofs stay needed after the first one.
-    if at.log_version < LogVersion::FOURTH && view.scan_prefix(&key_row(""), None, 1).is_empty() {
+    if at.log_version < LogVersion::LEDGER && view.scan_prefix(&key_row(""), None, 1).is_empty() {
         return Ok((bytes, None));
     }
     let ProvenBytes { command, domain, key } = ProvenBytes::verify(group, bytes)?;

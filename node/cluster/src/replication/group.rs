@@ -207,7 +207,7 @@ impl RaftGroup {
         let is_settled = || {
             members.voter_ids().any(|id| id == now.id)
                 || members.nodes().count() < DOMAIN_VOTERS_MAX
-                || LogVersion::of_membership(members) < LogVersion::TWELFTH
+                || LogVersion::of_membership(members) < LogVersion::GROUP_MOVES
         };
         now.running_state.is_ok() && members.get_node(&now.id).is_some() && is_settled()
     }

@@ -18,7 +18,7 @@ use crate::replication::membership::bootstrap::log_version_of;
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl RaftGroup {
-    /// Takes the group from a leader of release `be7b9ea`, which would stop without handing it over. Of the voters that
+    /// Takes the group from a leader of release 0.1, which would stop without handing it over. Of the voters that
     /// have a newer release, the first one does so.
     pub(super) async fn relieve_first_release(&self, statuses: &PeerStatuses) {
         let is_newer = |node: &NodeId| {

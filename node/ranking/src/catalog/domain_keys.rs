@@ -53,7 +53,7 @@ pub fn settle_key_rows(log_version: LogVersion, view: &mut StateView<'_>) -> Dom
     if !view.scan_prefix(&own_row(""), None, 1).is_empty() {
         return own_row;
     }
-    if log_version < LogVersion::THIRTEENTH {
+    if log_version < LogVersion::DOMAIN_KEY_ROWS {
         return former_row;
     }
     let mut page = view.scan_prefix(&former_row(""), None, ROWS_PER_PAGE);

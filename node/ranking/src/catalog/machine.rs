@@ -81,7 +81,7 @@ fn date_named_row(
 ) -> NamedRowRow {
     let stored = view.get(&CatalogKey::NamedRow(name).to_bytes());
     let stored = stored.and_then(|stored| NamedRowRow::decode(stored).ok());
-    let changed_index = (at.log_version >= LogVersion::THIRTEENTH).then_some(at.index);
+    let changed_index = (at.log_version >= LogVersion::ROW_CHANGES).then_some(at.index);
     let same = stored.filter(|stored| stored.definition == row.definition);
     same.unwrap_or_else(|| NamedRowRow { changed_index, ..row.clone() })
 }
@@ -125,9 +125,11 @@ fn decode_with_time(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> 
 impl StateMachine for CatalogMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
         let outcome = match decode_with_time(command) {
-            Ok((Command::PutItems(put), at_ms)) => {
-                put_items(put.items, (at.log_version >= LogVersion::SEVENTH).then_some(at_ms), view)
-            }
+            Ok((Command::PutItems(put), at_ms)) => put_items(
+                put.items,
+                (at.log_version >= LogVersion::ADDED_TIMES).then_some(at_ms),
+                view,
+            ),
             Ok((Command::PatchItems(change), at_ms)) => patch_items(change.patches, at_ms, view),
             Ok((Command::PutNamedRow(row), _)) => match &row.definition {
                 Some(definition) => {

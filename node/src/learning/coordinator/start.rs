@@ -32,7 +32,7 @@ impl FederatedLearning {
         asked: Option<&LearningCircles>,
         allowed_by: &str,
     ) -> Result<(), Failure> {
-        self.control_group()?.require_log_version(LogVersion::FIFTH)?;
+        self.control_group()?.require_log_version(LogVersion::CIRCLES)?;
         let (view, budget) = (self.circle_view(), privacy_budget(&options));
         let is_joint =
             asked.is_some_and(|named| named.circle_of(self.domain()).domains().len() > 1);
@@ -86,7 +86,7 @@ impl FederatedLearning {
     ) -> Result<(), Failure> {
         let (view, version) = (self.circle_view(), self.control_group()?.reader().log_version());
         let latest = view.latest_run(self.domain());
-        if view.running_run(self.domain()).is_some() || version < LogVersion::FIFTH {
+        if view.running_run(self.domain()).is_some() || version < LogVersion::CIRCLES {
             return Ok(());
         }
         let options = latest.and_then(|run| run.options).unwrap_or_else(default_options);
@@ -119,7 +119,8 @@ impl FederatedLearning {
         let Some(terms) = own.filter(|terms| terms.circle.domains().iter().all(is_free)) else {
             return Ok(());
         };
-        let options = LearningOptions { automatic: version >= LogVersion::SEVENTH, ..options };
+        let options =
+            LearningOptions { automatic: version >= LogVersion::AUTOMATIC_RUNS, ..options };
         self.start_run(terms, options, "the schedule of learning").await?;
         watch.record_start(uptime);
         Ok(())

@@ -357,7 +357,7 @@ fn merge_group_status(known: &mut v1::GroupStatus, mut told: v1::GroupStatus) {
         std::mem::swap(known, &mut told);
     }
     for member in &mut known.members {
-        // Release `be7b9ea` names no domain.
+        // Release 0.1 names no domain.
         let is_same_domain =
             |other: &v1::MemberStatus| other.domain.iter().zip(&member.domain).all(|(a, b)| a == b);
         let same =

@@ -39,7 +39,8 @@ impl ClusterService {
         if *node == own {
             return self.is_warming_up();
         }
-        let is_warm = |it: &Hello| it.is_warm || it.cluster_version < LogVersion::TWELFTH.number();
+        let is_warm =
+            |it: &Hello| it.is_warm || it.cluster_version < LogVersion::GROUP_MOVES.number();
         let warm = self.peer_statuses.select_peers(|hello| is_warm(hello).then_some(()));
         node.domain == own.domain && warm.iter().all(|((), peer)| peer != node)
     }

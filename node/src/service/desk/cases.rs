@@ -124,7 +124,7 @@ impl UserService {
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
         let shard = &self.users.locate_key(case.user).await?.shard;
-        shard.group.require_log_version(LogVersion::TWELFTH)?;
+        shard.group.require_log_version(LogVersion::RIGHTS)?;
         let row = ComplaintRow { format: 0, id: case.id.into(), complaint: Some(complaint) };
         let build = || {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };

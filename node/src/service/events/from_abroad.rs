@@ -54,7 +54,7 @@ impl EventService {
 
     async fn begin_at_home(&self, caller: &VerifiedCaller) -> Result<PendingEvents, Failure> {
         let LocalUser { key, shard } = self.users.require_local_user(caller).await?;
-        shard.group.require_log_version(LogVersion::THIRD)?;
+        shard.group.require_log_version(LogVersion::INSTRUCTIONS)?;
         Ok(PendingEvents {
             key,
             shard,

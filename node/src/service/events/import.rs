@@ -241,7 +241,7 @@ impl ImportService {
             &decision,
         )?;
         let LocalUser { key, shard } = user;
-        if shard.group.require_log_version(LogVersion::TENTH).is_err() {
+        if shard.group.require_log_version(LogVersion::EXPIRY).is_err() {
             let undos = rows.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo);
             let lines = undos.map(|(line, _)| line).collect();
             leave_out_all("an undo needs `cluster finalize-upgrade` first", lines, &mut report);

@@ -77,8 +77,8 @@ impl PendingEvents {
     /// Checks that all members of the group know the kinds of the events.
     fn check_kinds(&self) -> Result<(), Failure> {
         let version_needed = |event: &UserEvent| match event.kind {
-            EventKind::Undo => LogVersion::TENTH,
-            EventKind::Cart | EventKind::Unblock => LogVersion::THIRD,
+            EventKind::Undo => LogVersion::UNDO,
+            EventKind::Cart | EventKind::Unblock => LogVersion::INSTRUCTIONS,
             _ => LogVersion::FIRST,
         };
         self.events

@@ -66,7 +66,7 @@ impl EventService {
         }
         let group = self.users.shards.first().group;
         group.read_barrier(self.context.time_limits.read_timeout).await?;
-        if group.require_log_version(LogVersion::THIRTEENTH).is_err() {
+        if group.require_log_version(LogVersion::SALES).is_err() {
             return Ok(vec![OrderLines::new(); users.len()]);
         }
         let states = group.read(|rows| read_line_states(rows, &lines)).await?;
@@ -86,7 +86,7 @@ impl EventService {
         for (lines, buyers) in Vec::from_iter(lines.chain(buyers)) {
             let shard = self.users.shards.first();
             shard.group.open().await?;
-            if shard.group.require_log_version(LogVersion::THIRTEENTH).is_ok() {
+            if shard.group.require_log_version(LogVersion::SALES).is_ok() {
                 let change = Change::Orders(OrdersChange { lines, buyers });
                 self.users.commit_plain(&shard, change).await?;
             }

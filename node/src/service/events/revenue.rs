@@ -48,7 +48,7 @@ impl EventService {
     ) -> Result<(), Failure> {
         let shard = &self.users.shards.shard_at(group, None);
         shard.group.open().await?;
-        shard.group.require_log_version(LogVersion::THIRTEENTH)?;
+        shard.group.require_log_version(LogVersion::SALES)?;
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
             shard.builder.record_revenue(shard.group.reader(), changes, retry_time(now, attempt))

@@ -99,7 +99,8 @@ impl EventService {
         stored.linked = self.store_linked(pending, &linked_late, CountingPolicy::Uncounted).await?;
         add_outcome(&mut stored.linked, &self.store_linked(pending, &linked, counting).await?);
         if !instructions.is_empty() {
-            let is_upgraded = pending.shard.group.require_log_version(LogVersion::THIRD).is_ok();
+            let is_upgraded =
+                pending.shard.group.require_log_version(LogVersion::INSTRUCTIONS).is_ok();
             match is_upgraded && decision.home_domain.as_ref() == Some(here) {
                 true => add_outcome(
                     &mut stored.linked,

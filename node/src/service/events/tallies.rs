@@ -78,7 +78,7 @@ impl EventService {
     ) -> Result<CommandOutcome, Failure> {
         let shard = &self.users.shards.shard_at(group, None);
         shard.group.open().await?;
-        shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        shard.group.require_log_version(LogVersion::REPORT)?;
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
             shard.builder.record_tallies(shard.group.reader(), changes, retry_time(now, attempt))

@@ -66,7 +66,7 @@ impl DecisionFinder {
             .await?
             .remove(file)
             .unwrap_or_default();
-        shard.group.require_log_version(LogVersion::TWELFTH)?;
+        shard.group.require_log_version(LogVersion::RIGHTS)?;
         let (dir, path, offset) = (self.dir.clone(), file.to_owned(), count_sealed(&heads));
         let read = move || {
             let (log, name) = path.split_once('/')?;

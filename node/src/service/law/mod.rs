@@ -184,7 +184,7 @@ impl LawService {
         {
             group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
         }
-        group.require_log_version(LogVersion::FOURTH)?;
+        group.require_log_version(LogVersion::LEDGER)?;
         let turn = self.rollout.staff_turn.lock().await;
         self.rollout
             .state(Content::Staff(StaffSignature { statement, key, signature, source }))

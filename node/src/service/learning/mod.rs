@@ -118,7 +118,7 @@ impl TrainingService {
             return Err(none("there is no model before this one"));
         }
         let back = RollBackModel { from };
-        match self.learning.control_group()?.require_log_version(LogVersion::FIFTH) {
+        match self.learning.control_group()?.require_log_version(LogVersion::CIRCLES) {
             Ok(()) => self.learning.order.commit_action(Action::RollBack(back), allowed_by).await,
             Err(_) => {
                 self.learning.order.client.commit(Change::RollBackModel(back), allowed_by).await

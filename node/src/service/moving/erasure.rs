@@ -64,7 +64,7 @@ impl ErasureService {
             if is_known(domain) || had_user == Some(false) {
                 continue;
             }
-            if shard.group.require_log_version(LogVersion::FOURTH).is_err() {
+            if shard.group.require_log_version(LogVersion::FORMER_HOMES).is_err() {
                 not_asked.extend(had_user.is_none().then(|| domain.clone()));
                 continue;
             }

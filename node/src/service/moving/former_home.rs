@@ -45,7 +45,7 @@ impl UserService {
             "to is in no other domain of the cluster; within a domain, just name the new home";
         let new_home =
             self.users.find_other_domain(to).ok_or_else(|| Failure::invalid_field("to", words))?;
-        user.shard.group.require_log_version(LogVersion::THIRTEENTH)?;
+        user.shard.group.require_log_version(LogVersion::PERSONS)?;
         self.record_new_home(&user, &new_home).await?;
         self.users.note_token_of_change(caller, &user).await;
         let consent =
@@ -74,7 +74,7 @@ impl UserService {
             let now = self.context.now();
             self.users.merge_choices(&user, UserClaim::Departure(now), now).await?;
             self.users.share_word(&user).await?;
-            if user.shard.group.require_log_version(LogVersion::THIRTEENTH).is_ok() {
+            if user.shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
                 self.record_new_home(&user, from.domain()).await?;
             }
         }

@@ -100,7 +100,7 @@ impl UserService {
         caller: &'a VerifiedCaller,
         user: LocalUser,
     ) -> Result<MergeParty<'a>, Failure> {
-        user.shard.group.require_log_version(LogVersion::ELEVENTH)?;
+        user.shard.group.require_log_version(LogVersion::MERGES)?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let (mut stated, known) =
             (caller.facts_at_home(self.context.anonymous_service), self.users.read_known(&user)?);

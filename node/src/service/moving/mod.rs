@@ -222,7 +222,7 @@ impl UserMove<'_> {
             service.users.note_facts(&self.user, (&former, asked_at), true).await?;
         }
         if handover.is_account
-            && self.user.shard.group.require_log_version(LogVersion::THIRTEENTH).is_ok()
+            && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
             service.store_merge(&self.user, MergedRow::default(), asked_at).await?;
         }

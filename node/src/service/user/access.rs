@@ -290,7 +290,7 @@ impl UserAccess {
         change: Change,
     ) -> Result<(u64, CommandOutcome), Failure> {
         shard.group.open().await?;
-        shard.group.require_log_version(LogVersion::TWELFTH)?;
+        shard.group.require_log_version(LogVersion::RIGHTS)?;
         let build = || Ok(shard.builder.encode_command(change.clone(), self.context.now()));
         let (committed, outcome) = self.propose_with_retry(shard, build).await?;
         shard

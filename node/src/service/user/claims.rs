@@ -142,7 +142,7 @@ impl UserAccess {
         facts: &StoredRequestFacts,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
-        if shard.group.require_log_version(LogVersion::NINTH).is_err() {
+        if shard.group.require_log_version(LogVersion::ANSWER_TIMES).is_err() {
             return Ok(());
         }
         let (reader, counting) = (shard.group.reader(), CountingPolicy::Uncounted);

@@ -132,7 +132,7 @@ impl UserAccess {
 
     async fn instruct_guest(&self, guest: &LocalUser, account: &KnownUser) -> Result<(), Failure> {
         let known = self.store_shared(guest, UserClaim::Account(account)).await?;
-        let can_delete = guest.shard.group.require_log_version(LogVersion::TWELFTH).is_ok();
+        let can_delete = guest.shard.group.require_log_version(LogVersion::RIGHTS).is_ok();
         if can_delete && self.has_barred_history(guest, &known, account)? {
             self.delete_history(guest).await?;
         }

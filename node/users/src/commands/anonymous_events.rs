@@ -46,7 +46,7 @@ pub(crate) fn apply(
             continue;
         }
         outcome.accepted += 1;
-        let has_orders = batch.log_version() >= LogVersion::SEVENTH;
+        let has_orders = batch.log_version() >= LogVersion::ORDER_PAIRS;
         if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
             let counted =
                 CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
@@ -78,7 +78,7 @@ fn admit_reaction(
     day: u32,
     tally: &TallyChange,
 ) -> Result<bool, ApplyError> {
-    let is_bounded = batch.log_version() >= LogVersion::THIRTEENTH && !tally.list_mark.is_empty();
+    let is_bounded = batch.log_version() >= LogVersion::SALES && !tally.list_mark.is_empty();
     let items = tally.label.as_ref().and_then(|label| label.items).filter(|_| is_bounded);
     let Some(items) = items else { return insert_mark(batch, day, &tally.mark) };
     let key = mark_key(day, &tally.list_mark);
@@ -103,7 +103,7 @@ fn count_pairs(
     if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
-    let kind = event.kind.filter(|_| batch.log_version() >= LogVersion::THIRTEENTH);
+    let kind = event.kind.filter(|_| batch.log_version() >= LogVersion::SALES);
     let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
     let mut count_once = |mark: &[u8], key| {
         if insert_mark(batch, day, mark)? {
@@ -200,10 +200,8 @@ fn open_body(
         .map_err(|_| CommandRefusal::malformed("the events could not be read"))?;
     check_event_count(body.events.len())?;
     // A replica of an earlier release would skip the field.
-    let tallies =
-        if batch.log_version() >= LogVersion::ELEVENTH { body.tallies } else { Vec::new() };
-    let revenue =
-        if batch.log_version() >= LogVersion::THIRTEENTH { body.revenue } else { Vec::new() };
+    let tallies = if batch.log_version() >= LogVersion::REPORT { body.tallies } else { Vec::new() };
+    let revenue = if batch.log_version() >= LogVersion::SALES { body.revenue } else { Vec::new() };
     check_event_count(tallies.len().max(revenue.len()))?;
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));

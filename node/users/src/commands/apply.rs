@@ -63,9 +63,9 @@ pub(crate) fn apply_command(
         _ => None,
     };
     let only_wishes = restored_until.is_some();
-    let has_heads = at.log_version >= LogVersion::TENTH;
-    let has_audits = at.log_version >= LogVersion::TWELFTH;
-    let has_order = at.log_version >= LogVersion::TWELFTH;
+    let has_heads = at.log_version >= LogVersion::EXPIRY;
+    let has_audits = at.log_version >= LogVersion::RIGHTS;
+    let has_order = at.log_version >= LogVersion::DOMAIN_ORDER;
     let outcome = match &command.change {
         Some(Change::Aggregate(_) | Change::Census(_) | Change::Orders(_)) if only_wishes => {
             Ok(CommandOutcome::default())
@@ -87,7 +87,7 @@ pub(crate) fn apply_command(
         Some(Change::HomeLearning(row)) if has_order => {
             domain_order::replace_learning(&mut batch, row)
         }
-        Some(Change::Orders(change)) if at.log_version >= LogVersion::THIRTEENTH => {
+        Some(Change::Orders(change)) if at.log_version >= LogVersion::SALES => {
             orders::apply(&mut batch, change, now)
         }
         Some(
@@ -102,7 +102,7 @@ pub(crate) fn apply_command(
         | None => Err(CommandRefusal::unknown_change().into()),
     };
     let is_newer = matches!(&outcome, Err(ApplyError::Refused(refusal)) if refusal.code == UsersRefusal::Newer);
-    if is_newer && at.log_version >= LogVersion::THIRD {
+    if is_newer && at.log_version >= LogVersion::INSTRUCTIONS {
         CommandDecodeError::Newer.halt_if_newer(at, view);
     }
     match (outcome, &command.change) {
@@ -140,7 +140,7 @@ fn change_user(
     let asked_at = UnixMillis(change.asked_ms);
     let missing = || ApplyError::from(CommandRefusal::unknown_change());
     let mut body = body.change.ok_or_else(missing)?;
-    let has_origins = batch.log_version() >= LogVersion::THIRTEENTH;
+    let has_origins = batch.log_version() >= LogVersion::PERSONS;
     let origin = if has_origins { change.origin() } else { ChangeOrigin::Request };
     let is_undone = restored_until.is_some_and(|at| !keep_wishes(&mut body, change.origin(), at));
     let is_stored = || batch.contains_key(&UsersRowKind::Key.user_row_key(&user));
@@ -163,10 +163,10 @@ fn change_user(
         Body::Slice(note) => {
             links::record_slice(batch, &writer, &note).map(|()| CommandOutcome::default())
         }
-        Body::Merged(others) if batch.log_version() >= LogVersion::ELEVENTH => {
+        Body::Merged(others) if batch.log_version() >= LogVersion::MERGES => {
             links::record_merge(batch, &mut writer, others).map(|()| CommandOutcome::default())
         }
-        Body::Complaint(row) if batch.log_version() >= LogVersion::TWELFTH => {
+        Body::Complaint(row) if batch.log_version() >= LogVersion::RIGHTS => {
             cases::record_complaint(batch, &writer, row)
         }
         Body::Merged(_) | Body::Complaint(_) => Err(missing()),
@@ -212,7 +212,8 @@ fn record_events(
     let remaining = user_events::without_erased(batch, erasure, events_sent, asked_at)?;
     let erased = u32::try_from(sent.saturating_sub(remaining.len())).unwrap_or(u32::MAX);
     // Events or facts from before the erasure must not create the user again.
-    let is_late = batch.log_version() >= LogVersion::NINTH && erasure.is_erased_after(asked_at);
+    let is_late =
+        batch.log_version() >= LogVersion::ERASURE_CAUSES && erasure.is_erased_after(asked_at);
     if remaining.is_empty() && (erased > 0 || is_late) {
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
@@ -243,7 +244,7 @@ fn put_consent(
     change: &ConsentChange,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let has_times = batch.log_version() >= LogVersion::NINTH;
+    let has_times = batch.log_version() >= LogVersion::ANSWER_TIMES;
     let mut patch = ConsentPatch::from_change(change)?;
     patch.merged = patch.merged.filter(|_| has_times);
     let row = writer.read_consent(batch)?;
@@ -263,7 +264,7 @@ fn put_consent(
         writer.head.iter_mut().for_each(|head| head.counted_days.clear());
     }
     let is_back = before.left_at.is_some() && after.left_at.is_none();
-    if is_back && batch.log_version() >= LogVersion::THIRTEENTH {
+    if is_back && batch.log_version() >= LogVersion::PERSONS {
         links::record_return(batch, writer)?;
     }
     Ok(CommandOutcome { consent: Some(after), ..CommandOutcome::default() })

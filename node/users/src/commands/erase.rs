@@ -57,7 +57,7 @@ pub(crate) fn apply(
     let previous =
         ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
     previous.check_not_erased_since(asked_at)?;
-    let previous = match batch.log_version() >= LogVersion::SECOND {
+    let previous = match batch.log_version() >= LogVersion::REPEATED_ERASURES {
         true => previous,
         false => ErasureRecord::default(),
     };
@@ -80,7 +80,7 @@ pub(crate) fn apply(
         ..ErasureRow::default()
     };
     let mut opened = UserWriter::open(batch, &user);
-    if batch.log_version() >= LogVersion::TENTH {
+    if batch.log_version() >= LogVersion::EXPIRY {
         row.deadline_days = change.deadline_days;
         opened = match skip_damaged(opened)? {
             Some(whole) => Ok(whole),
@@ -88,7 +88,7 @@ pub(crate) fn apply(
         };
     }
     let opened = opened?;
-    if batch.log_version() >= LogVersion::TWELFTH {
+    if batch.log_version() >= LogVersion::RIGHTS {
         row.found = Some(opened.is_some() || !change.is_unknown);
         if let Some(receipt) = &change.earlier_receipt {
             let earlier: Option<ErasureRow> = batch.get_plain(&erasure_row_key(receipt))?;
@@ -105,11 +105,11 @@ pub(crate) fn apply(
     }
     delete_user(batch, &user);
     let mut tombstone = tombstone.row().clone();
-    if batch.log_version() >= LogVersion::THIRTEENTH {
+    if batch.log_version() >= LogVersion::PERSONS {
         row.linked = change.linked.iter().take(LINKED_ERASURES_MAX).cloned().collect();
         mark_departure(&mut tombstone, change, left_ms);
     }
-    if batch.log_version() >= LogVersion::NINTH {
+    if batch.log_version() >= LogVersion::ERASURE_CAUSES {
         tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
         if let Some(receipt) = &change.earlier_receipt {
             inherit_open_parts(batch, receipt, &mut row)?;
@@ -139,7 +139,7 @@ fn describe_user(
     row.epoch = row.epoch.max(RowCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
     row.learning = training_exposure(batch, writer, change.learnable)?.into();
     row.slices = pending_slices(batch, writer)?;
-    if batch.log_version() < LogVersion::THIRTEENTH {
+    if batch.log_version() < LogVersion::PERSONS {
         return Ok(());
     }
     row.role = writer.role().into();
@@ -163,7 +163,7 @@ fn inherit_open_parts(
     let earlier: ErasureRow =
         batch.get_plain(&erasure_row_key(earlier_receipt))?.unwrap_or_default();
     for slice in earlier.slices {
-        let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::THIRTEENTH;
+        let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::PERSONS;
         if is_open && row.slices.iter().all(|own| own.domain != slice.domain) {
             row.slices.push(SliceErasure { erased_ms: 0, ..slice });
         }
@@ -241,7 +241,7 @@ pub(crate) fn record_slice_erasure(
     let at = erasure_row_key(&change.receipt);
     let row: Option<ErasureRow> = batch.get_plain(&at)?;
     let mut row = row.ok_or_else(|| CommandRefusal::malformed("there is no such erasure"))?;
-    if change.awaits_former_home && batch.log_version() >= LogVersion::FOURTH {
+    if change.awaits_former_home && batch.log_version() >= LogVersion::FORMER_HOMES {
         if row.slices.iter().all(|slice| slice.domain != change.domain) {
             row.slices.push(SliceErasure {
                 domain: change.domain.clone(),

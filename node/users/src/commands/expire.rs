@@ -93,7 +93,7 @@ fn expire_user(
     };
     let ExpireUser { events_before_ms, unused_before_ms, .. } = *due;
     let limits = RetentionLimits { events_before_ms, unused_before_ms };
-    let keeps_only_wishes = batch.log_version() >= LogVersion::THIRTEENTH && !is_reset;
+    let keeps_only_wishes = batch.log_version() >= LogVersion::PERSONS && !is_reset;
     // The user may have come back since the scan.
     let is_unused =
         is_reset || head.is_unused(limits) || keeps_only_wishes && head.has_outlived_facts();
@@ -167,7 +167,7 @@ fn expire_events(
 
 /// Returns whether the user has a refusal, a switch or a block, or has moved away. What can't be read counts as one.
 fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &ExpireUser) -> bool {
-    let has_links = batch.log_version() >= LogVersion::THIRTEENTH;
+    let has_links = batch.log_version() >= LogVersion::PERSONS;
     let is_lasting = |state: ConsentState| {
         [state.consent.meaning(), state.sensitive.meaning()].contains(&AnswerMeaning::Refuses)
             || state.toggle != PersonalizationToggle::Unset

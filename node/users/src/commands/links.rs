@@ -29,7 +29,7 @@ pub(super) fn record_slice(
     let at = writer.row_key(UsersRowKind::Slices);
     let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
-    if note.is_new_home && batch.log_version() >= LogVersion::THIRTEENTH {
+    if note.is_new_home && batch.log_version() >= LogVersion::PERSONS {
         row.new_home = Some(note.domain.clone());
     } else if row.domains.contains(&note.domain) {
         return Ok(());
@@ -69,7 +69,7 @@ pub(super) fn record_merge(
     keys.try_for_each(|key| parse_user_key(key).map(drop))?;
     let at = writer.row_key(UsersRowKind::Merged);
     let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
-    if batch.log_version() >= LogVersion::THIRTEENTH {
+    if batch.log_version() >= LogVersion::PERSONS {
         row.account = row.account.or(take_merged_into(batch, writer)?);
         row.name = others.name.or(row.name);
         let is_new = writer.head.as_ref().is_some_and(|head| head.entries().next().is_none());

@@ -26,7 +26,7 @@ pub(super) fn add_tally(
         || CommandRefusal::malformed("a tally needs a label with a day, and four counts");
     let label = change.label.clone().filter(|label| label.day > 0).ok_or_else(malformed)?;
     // A replica of an earlier release would skip the purpose.
-    let has_purposes = batch.log_version() >= LogVersion::THIRTEENTH;
+    let has_purposes = batch.log_version() >= LogVersion::SALES;
     let label = ListLabel { purpose: if has_purposes { label.purpose } else { 0 }, ..label };
     let counts: TallyCounts = change.counts.as_slice().try_into().map_err(|_| malformed())?;
     let ListLabel { day, experiment, bucket, .. } = label;

@@ -22,7 +22,7 @@ pub(super) fn parse_events(
     now: UnixMillis,
 ) -> Result<Vec<UserEvent>, CommandRefusal> {
     check_event_count(events.events.len())?;
-    let has_sales = log_version >= LogVersion::THIRTEENTH;
+    let has_sales = log_version >= LogVersion::SALES;
     let clamped = |event: UserEvent| UserEvent {
         at: event.at.min(now),
         sale: event.sale.filter(|_| has_sales),
@@ -73,7 +73,7 @@ pub(super) fn apply(
     }
     let (mut outcome, key) = (CommandOutcome::default(), writer.key.clone());
     let mut profile = ProfileBuilder::new(writer.read_profile(batch)?)
-        .with_all_kinds(batch.log_version() >= LogVersion::EIGHTH);
+        .with_all_kinds(batch.log_version() >= LogVersion::PROFILE_KINDS);
     let mut undoable = UndoableEvents::new(events);
     let mut blocks = BlockedItemsBuilder::new(writer.user, &key);
     for event in events {
@@ -99,14 +99,14 @@ pub(super) fn apply(
         }
         undoable.add_event(event);
         writer.add_event(batch, event, Some(now).filter(|_| !command.uncounted))?;
-        let is_model_2 = batch.log_version() >= LogVersion::FOURTH;
+        let is_model_2 = batch.log_version() >= LogVersion::POLICY_MODEL_2;
         if !(command.instructions_only || is_model_2 && event.kind == EventKind::Block) {
             profile.add_event(event);
         }
         match event.kind {
             EventKind::Follow if is_model_2 => profile.add_follow(event),
             EventKind::Block => blocks.add_block(batch, event)?,
-            EventKind::Dislike if batch.log_version() >= LogVersion::THIRD => {
+            EventKind::Dislike if batch.log_version() >= LogVersion::INSTRUCTIONS => {
                 blocks.add_block(batch, event)?
             }
             EventKind::Unblock

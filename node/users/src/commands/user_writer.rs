@@ -96,7 +96,7 @@ impl UserWriter {
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
         let mut writer = match Self::open(batch, user)? {
-            Some(mut stored) if batch.log_version() >= LogVersion::TENTH => {
+            Some(mut stored) if batch.log_version() >= LogVersion::EXPIRY => {
                 stored.convert(batch, now).map(|_| stored)?
             }
             Some(stored) => stored,
@@ -110,7 +110,7 @@ impl UserWriter {
         };
         let is_imported =
             origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
-        let has_roles = batch.log_version() >= LogVersion::THIRTEENTH;
+        let has_roles = batch.log_version() >= LogVersion::PERSONS;
         if is_imported && has_roles && writer.role() == UserRole::Open {
             writer.put_role(UserRole::Account);
         }
@@ -123,9 +123,8 @@ impl UserWriter {
         (wrapped_key, key): (WrappedKey, DataKey),
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
-        let mut head = (batch.log_version() >= LogVersion::TENTH).then(UserHead::default);
-        if let Some(head) = head.as_mut().filter(|_| batch.log_version() >= LogVersion::THIRTEENTH)
-        {
+        let mut head = (batch.log_version() >= LogVersion::EXPIRY).then(UserHead::default);
+        if let Some(head) = head.as_mut().filter(|_| batch.log_version() >= LogVersion::PERSONS) {
             // New rows don't bring back a user who has moved away.
             let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
             let left_at = tombstone.as_ref().and_then(find_departure);
@@ -392,7 +391,7 @@ impl UserWriter {
             }
         }
         head.drop_unlisted_counts();
-        if batch.log_version() >= LogVersion::THIRTEENTH {
+        if batch.log_version() >= LogVersion::PERSONS {
             let events = self.buckets.values().flat_map(|bucket| &bucket.events);
             let events = events.map(|event| (event.item.as_str(), event.at.0));
             head.date_each_older_item(self.stored_head.as_ref(), events);

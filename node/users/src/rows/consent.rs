@@ -114,7 +114,7 @@ impl ConsentState {
         let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
         let mut after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
         // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
-        if version < LogVersion::THIRTEENTH && patch.merged.is_none() {
+        if version < LogVersion::PERSONS && patch.merged.is_none() {
             after.left_at = self.left_at.filter(|_| patch.consent.is_none());
         }
         let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);

@@ -51,10 +51,10 @@ impl StoredRequestFacts {
     #[must_use]
     pub fn for_log_version(&self, version: LogVersion) -> Self {
         let mut facts = self.clone();
-        if version < LogVersion::NINTH {
+        if version < LogVersion::ANSWER_TIMES {
             facts.stated_at = UnixMillis(0);
         }
-        if version < LogVersion::FOURTH {
+        if version < LogVersion::POLICY_MODEL_2 {
             if (self.age_band, self.age_assurance) == (AgeBand::Adult, AgeAssurance::None) {
                 facts.age_band = AgeBand::Unknown;
             }
@@ -115,7 +115,7 @@ pub(crate) fn merge_facts(
 ) -> Result<Option<DecisionFacts>, CommandRefusal> {
     let parse = StoredRequestFacts::from_proto::<CommandRefusal>;
     let mut stated = parse(facts)?;
-    if log_version < LogVersion::NINTH {
+    if log_version < LogVersion::ANSWER_TIMES {
         return Ok(Some(DecisionFacts { stated_ms: 0, ..facts.clone() }));
     }
     stated.stated_at = stated.stated_at.min(now);

@@ -98,7 +98,8 @@ impl ErasureRecord {
         // Marks of an erasure on the day before still exist, under a day of their own.
         let marked = |(key, day): (&DataKey, u32)| {
             let of = |day| has(&erased_event_mark_key(key, day, &event.id));
-            let before = day.checked_sub(1).filter(|_| log_version >= LogVersion::SECOND);
+            let before =
+                day.checked_sub(1).filter(|_| log_version >= LogVersion::REPEATED_ERASURES);
             of(day) || before.is_some_and(of)
         };
         event.at.0 <= row.erased_ms || marks().is_some_and(marked)

@@ -178,7 +178,7 @@ fn one_buyer_counts_once_for_a_pair_however_often_and_on_whatever_day() {
 fn a_huge_order_makes_pairs_of_its_first_lines_and_an_older_log_makes_none() {
     let names = Vec::from_iter((0..1000).map(|item| item.to_string()));
     let lines = order("1", &Vec::from_iter(names.iter().map(String::as_str)));
-    for (version, pairs) in [(LogVersion::SEVENTH, 190), (LogVersion::SIXTH, 0)] {
+    for (version, pairs) in [(LogVersion::ORDER_PAIRS, 190), (LogVersion::MACHINES, 0)] {
         let mut replica = UsersReplica::new();
         replica.group.log_version = version;
         assert_eq!(aggregate(&mut replica, "alice", &lines, NOW).unwrap().accepted, 1000);

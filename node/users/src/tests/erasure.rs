@@ -123,7 +123,7 @@ pub(super) fn a_whole_life(replica: &mut UsersReplica, who: &str) {
 
 #[test]
 fn every_row_of_a_person_goes() {
-    let tried = [LogVersion::NINTH, LogVersion::NEWEST].map(erase_a_whole_life).concat();
+    let tried = [LogVersion::ANSWER_TIMES, LogVersion::NEWEST].map(erase_a_whole_life).concat();
     for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
         assert!(tried.contains(&kind), "{kind:?} is not tried");
     }
@@ -135,7 +135,7 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRowKind> {
     replica.group.log_version = written_by;
     a_whole_life(&mut replica, "p0");
     let alice = test_user_key("p0");
-    if written_by >= LogVersion::TWELFTH {
+    if written_by >= LogVersion::RIGHTS {
         let guests = vec![test_user_key("guest").as_bytes().to_vec()];
         let merged = MergedRow { guests, ..MergedRow::default() };
         let command = replica.builder.record_merge(&replica.reader(), &alice, merged, NOW.into());
@@ -258,7 +258,7 @@ fn what_is_of_before_comes_too_late() {
 
 /// A user is erased twice, on one day or on two days. Events from before either erasure are recognized if they
 /// are sent again. In a log of the first version, the second erasure forgets those from before the first one, as in
-/// release `be7b9ea`.
+/// release 0.1.
 #[test]
 fn a_second_erasure_does_not_forget_what_the_first_one_took() {
     let both = [(LogVersion::NEWEST, (0, 1)), (LogVersion::FIRST, (1, 0))];

@@ -25,7 +25,7 @@ fn build_unknown_sealed_change(group: &UsersReplica) -> Vec<u8> {
 
 #[test]
 fn an_unknown_sealed_change_halts_a_replica_once_all_members_would_agree() {
-    for (version, halts) in [(LogVersion::SECOND, false), (LogVersion::THIRD, true)] {
+    for (version, halts) in [(LogVersion::HALTING, false), (LogVersion::INSTRUCTIONS, true)] {
         let mut group = UsersReplica::new();
         group.group.log_version = version;
         let applied = group.try_apply(&build_unknown_sealed_change(&group));
@@ -36,7 +36,7 @@ fn an_unknown_sealed_change_halts_a_replica_once_all_members_would_agree() {
 
 #[test]
 fn a_dislike_blocks_its_item_only_once_all_members_would_agree() {
-    for (version, blocked) in [(LogVersion::SECOND, 0), (LogVersion::THIRD, 1)] {
+    for (version, blocked) in [(LogVersion::HALTING, 0), (LogVersion::INSTRUCTIONS, 1)] {
         let mut group = UsersReplica::new();
         group.group.log_version = version;
         group.record_events("max", &[test_event("e", "318", "dislike")]);
@@ -57,7 +57,9 @@ fn an_instruction_without_consent_makes_no_profile() {
 
 #[test]
 fn a_follow_outlives_a_like_and_a_block_is_no_opinion_once_all_members_would_agree() {
-    for (version, expected) in [(LogVersion::THIRD, (0, 2)), (LogVersion::FOURTH, (1, 1))] {
+    for (version, expected) in
+        [(LogVersion::INSTRUCTIONS, (0, 2)), (LogVersion::POLICY_MODEL_2, (1, 1))]
+    {
         let mut group = UsersReplica::new();
         group.group.log_version = version;
         group.record_events(

@@ -403,7 +403,7 @@ fn whose_law_bounds_what_sums_tell_is_not_counted() {
     assert!(unlinked.popularity.top_items(1, 9).is_empty());
 }
 
-/// Release `be7b9ea` refuses a command that it can't read, and goes on. Once all members are newer, no replica may go
+/// Release 0.1 refuses a command that it can't read, and goes on. Once all members are newer, no replica may go
 /// on without a command that the others apply.
 #[test]
 fn a_command_of_a_newer_release_stops_the_replica() {

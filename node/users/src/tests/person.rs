@@ -75,7 +75,7 @@ fn a_block_keeps_neither_a_consent_nor_an_age() {
     replica.record_at_age("anna", AgeBand::Adult, &[test_event("b", "13", "block")]);
     replica.link("anna", "somebody");
     // Release 0.3 has kept both, and the first scan after the upgrade ends them.
-    replica.group.log_version = LogVersion::ELEVENTH;
+    replica.group.log_version = LogVersion::RELEASE_0_3;
     expire(&mut replica, &["anna"], ALL_UNUSED);
     assert_eq!(replica.read_known("anna").choices.consent, Consent::Granted);
     replica.group.log_version = LogVersion::NEWEST;

@@ -50,7 +50,7 @@ fn record_a_year(replica: &mut UsersReplica, subject: &str, count: i64) {
 #[test]
 fn a_converted_user_reads_and_counts_as_before() {
     let (mut replica, people) = (UsersReplica::new(), ["anna", "bert", "cleo"]);
-    replica.group.log_version = LogVersion::NINTH;
+    replica.group.log_version = LogVersion::ANSWER_TIMES;
     a_whole_life(&mut replica, "anna");
     record_a_year(&mut replica, "bert", 2500);
     record_a_year(&mut replica, "cleo", 40);
@@ -59,7 +59,7 @@ fn a_converted_user_reads_and_counts_as_before() {
         (users, replica.popularity.top_items(1, 99), replica.popularity.top_items(2, 99))
     };
     let before = look(&replica);
-    replica.group.log_version = LogVersion::TENTH;
+    replica.group.log_version = LogVersion::EXPIRY;
     // A user's own command begins the conversion, and the scan ends it.
     assert_eq!(replica.record_events("bert", &[test_event("e7", "i7", "view")]).duplicates, 1);
     assert!(kinds(&replica).contains(&UsersRowKind::Bucket));

@@ -1,4 +1,4 @@
-//! Packs of schema 1. They are checked as release `be7b9ea` checks them, and then translated.
+//! Packs of schema 1. They are checked as release 0.1 checks them, and then translated.
 //!
 //! INVARIANT: [`read_id`] accepts exactly the files that this release accepts. Its replicas apply the same log.
 

@@ -91,7 +91,7 @@ impl MembershipKeeper {
         }
         let (membership, caught_up) = (current_membership(group), caught_up_members(group));
         let is_spread = group.id().pinned_to().is_some()
-            && LogVersion::of_membership(&membership) >= LogVersion::TWELFTH;
+            && LogVersion::of_membership(&membership) >= LogVersion::GROUP_MOVES;
         let plan = is_spread.then(|| self.planner.plan_holders(&view));
         let wanted = self.target_membership(group, &view, &membership, plan.as_ref());
         match (plan_change(&wanted, &membership, &caught_up), plan) {

@@ -91,12 +91,12 @@ fn a_change_of_voters_that_stopped_half_way_is_finished() {
 #[test]
 fn the_log_version_waits_for_a_node_that_does_not_hold_the_group() {
     let nodes = [("eu-west-1", 1)];
-    let before = GroupMember::new(site("eu-west-1"), LogVersion::ELEVENTH);
+    let before = GroupMember::new(site("eu-west-1"), LogVersion::RELEASE_0_3);
     let now = Membership::new(vec![[1].into()], BTreeMap::from([(1, before)])).unwrap();
     for (log_version, holds_upgrade, rises) in [
         (Some(LogVersion::NEWEST), false, true),
         (Some(LogVersion::NEWEST), true, false),
-        (Some(LogVersion::ELEVENTH), false, false),
+        (Some(LogVersion::RELEASE_0_3), false, false),
         (None, false, false),
     ] {
         let mut wanted = want(&nodes);
