@@ -48,6 +48,12 @@ impl BlendPart {
         Self::New,
     ];
 
+    /// Returns the weights of a blend. A part that is not named weighs 0.
+    #[must_use]
+    pub fn weigh(named: &[(Self, f32)]) -> [f32; Self::ALL.len()] {
+        Self::ALL.map(|part| named.iter().find(|(own, _)| *own == part).map_or(0.0, |(_, it)| *it))
+    }
+
     /// Returns the part's name in the status of learning.
     #[must_use]
     pub fn as_str(self) -> &'static str {
@@ -81,8 +87,8 @@ impl BlendPart {
 /// The items that lead a slate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
-    /// No items: nothing is known of the user.
-    Guest,
+    /// No items: nothing is known of the user. The status of learning calls it `guest`.
+    NoSeeds,
     /// The user's history.
     Profile,
     /// The items of this session.
@@ -93,13 +99,13 @@ pub enum Occasion {
 
 impl Occasion {
     /// All occasions.
-    pub const ALL: [Self; 4] = [Self::Guest, Self::Profile, Self::Session, Self::InView];
+    pub const ALL: [Self; 4] = [Self::NoSeeds, Self::Profile, Self::Session, Self::InView];
 
     /// Returns the occasion's name in the status of learning.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Guest => "guest",
+            Self::NoSeeds => "guest",
             Self::Profile => "profile",
             Self::Session => "session",
             Self::InView => "in_view",
@@ -122,12 +128,44 @@ impl Blend {
     /// Returns the blend of a domain that has too few users to learn one.
     #[must_use]
     pub fn prior(occasion: Occasion) -> Self {
-        // model, vectors, together, texts, recent texts, next, adjacent, orders, popular, rising, new
+        use BlendPart::*;
         let weights = match occasion {
-            Occasion::Guest => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.5, 0.35, 0.15],
-            Occasion::Profile => [0.15, 0.3, 0.04, 0.02, 0.17, 0.6, 0.12, 0.1, 0.01, 0.02, 0.03],
-            Occasion::Session => [0.1, 0.3, 0.0, 0.0, 0.17, 0.65, 0.12, 0.15, 0.01, 0.02, 0.03],
-            Occasion::InView => [0.1, 0.3, 0.0, 0.0, 0.15, 0.2, 0.6, 0.5, 0.02, 0.02, 0.03],
+            Occasion::NoSeeds => BlendPart::weigh(&[(Popular, 0.5), (Rising, 0.35), (New, 0.15)]),
+            Occasion::Profile => BlendPart::weigh(&[
+                (Model, 0.15),
+                (Vectors, 0.3),
+                (Together, 0.04),
+                (Texts, 0.02),
+                (RecentTexts, 0.17),
+                (Next, 0.6),
+                (Adjacent, 0.12),
+                (Orders, 0.1),
+                (Popular, 0.01),
+                (Rising, 0.02),
+                (New, 0.03),
+            ]),
+            Occasion::Session => BlendPart::weigh(&[
+                (Model, 0.1),
+                (Vectors, 0.3),
+                (RecentTexts, 0.17),
+                (Next, 0.65),
+                (Adjacent, 0.12),
+                (Orders, 0.15),
+                (Popular, 0.01),
+                (Rising, 0.02),
+                (New, 0.03),
+            ]),
+            Occasion::InView => BlendPart::weigh(&[
+                (Model, 0.1),
+                (Vectors, 0.3),
+                (RecentTexts, 0.15),
+                (Next, 0.2),
+                (Adjacent, 0.6),
+                (Orders, 0.5),
+                (Popular, 0.02),
+                (Rising, 0.02),
+                (New, 0.03),
+            ]),
         };
         Self { weights, stale: 0.6 }.normalized()
     }
@@ -135,8 +173,15 @@ impl Blend {
     /// Returns the blend for histories whose order says nothing. It has the weights that were learned with the model.
     #[must_use]
     pub fn for_taste(model: ScoreWeights) -> Self {
-        let (vectors, together, texts) = (model.embedding, model.taken_together(), model.texts);
-        let weights = [vectors, 0.3, together, texts, 0.0, 0.0, 0.0, 0.1, 0.0, 0.0, 0.03];
+        use BlendPart::*;
+        let weights = BlendPart::weigh(&[
+            (Model, model.embedding),
+            (Vectors, 0.3),
+            (Together, model.taken_together()),
+            (Texts, model.texts),
+            (Orders, 0.1),
+            (New, 0.03),
+        ]);
         Self { weights, stale: 0.9 }.normalized()
     }
 

@@ -5,9 +5,6 @@ use std::collections::BTreeSet;
 use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 
-/// The number of letters of the shortest title word that counts.
-pub const WORD_LETTERS_MIN: usize = 4;
-
 /// The number that one node gives an item, without gaps. It differs between nodes and can change at a restart.
 pub type RowId = u32;
 
@@ -73,14 +70,6 @@ impl ItemMetadata {
             editorial_rank: None,
             is_sensitive: false,
         }
-    }
-
-    /// Returns the long words of the title in lower case, each once.
-    #[must_use]
-    pub fn title_words(&self) -> BTreeSet<String> {
-        let words = self.title.split(|c: char| !c.is_alphanumeric());
-        let words = words.filter(|word| word.chars().count() >= WORD_LETTERS_MIN);
-        words.map(str::to_lowercase).collect()
     }
 }
 

@@ -36,7 +36,6 @@ pub use filter::{
     CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter,
     UnavailableFilter,
 };
-pub use item::WORD_LETTERS_MIN;
 pub use item::{ItemLookup, ItemMetadata, RowId};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedRow;

@@ -148,7 +148,8 @@ fn score_candidates(
     keep: &dyn Fn(RowId) -> bool,
     catalog: &dyn ItemLookup,
 ) -> (Vec<Candidate>, Vec<SourceFailure>) {
-    let choosing: Vec<_> = sources.iter().copied().filter(|source| !source.only_orders()).collect();
+    let choosing: Vec<_> =
+        sources.iter().copied().filter(|source| !source.only_reorders()).collect();
     let wanted = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
     let mut candidates = CandidateMap::new();
     let failures = collect_candidates(&choosing, (wanted, is_minor), keep, None, &mut candidates);
@@ -320,7 +321,7 @@ impl RankingContext<'_> {
     /// Adds the scores of the sources that only order. Each row then moves by as many places as they change its rank, so
     /// an order that objectives made stays where these sources say nothing.
     fn order_slate(&self, rows: &mut Vec<RowId>, scores: &mut CandidateMap) -> Vec<SourceFailure> {
-        let ordering: Vec<_> = self.sources.iter().copied().filter(|s| s.only_orders()).collect();
+        let ordering: Vec<_> = self.sources.iter().copied().filter(|s| s.only_reorders()).collect();
         if ordering.is_empty() {
             return Vec::new();
         }

@@ -78,7 +78,7 @@ pub trait CandidateSource {
     }
 
     /// Returns whether the source has no say in which items are shown, and only changes their order.
-    fn only_orders(&self) -> bool {
+    fn only_reorders(&self) -> bool {
         false
     }
 

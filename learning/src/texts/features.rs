@@ -3,9 +3,11 @@
 use std::collections::HashSet;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::ranking::{ItemMetadata, WORD_LETTERS_MIN};
+use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_core::rng::{CounterRng, hash_text};
 
+/// The number of letters of the shortest title word that counts.
+const WORD_LETTERS_MIN: usize = 4;
 pub(super) const TYPE: &str = "type";
 pub(super) const TAGS: &str = "tags";
 /// The first words of tags and description that count for similarity, and all that a query finds.

@@ -3,10 +3,8 @@
 use bailiwick_core::ranking::{BlendPart, Occasion, SourceScore};
 use bailiwick_proto::validate::RowKind;
 
-use super::fit::FitKind;
-use super::sources::{
-    BoostSource, EditorialSource, KindSource, PopularSource, QuerySource, TrendSource,
-};
+use super::source_table;
+use crate::recommend::source_table::FitKind;
 
 /// Below this kinship two items share only a department.
 const KINSHIP_MIN: f32 = 0.045;
@@ -14,7 +12,7 @@ const KINSHIP_MIN: f32 = 0.045;
 /// Returns whether a score answers the row's own question.
 pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
     let fit = FitKind::from_name(score.source).filter(|fit| fit.occasion == Occasion::InView);
-    let is_kin = [KindSource::SAME, KindSource::COMPLETING].contains(&score.source)
+    let is_kin = [source_table::SAME_KIND, source_table::COMPLETES].contains(&score.source)
         && score.score >= KINSHIP_MIN;
     match kind {
         RowKind::Together | RowKind::Cart => {
@@ -22,15 +20,15 @@ pub(super) fn is_evidence(kind: RowKind, score: &SourceScore) -> bool {
             is_kin || fit.is_some_and(|fit| by_users.contains(&fit.part))
         }
         RowKind::Similar | RowKind::Related => is_kin || fit.is_some(),
-        RowKind::Popular => score.source == PopularSource::NAME,
-        RowKind::Trending => score.source == TrendSource::RISING,
+        RowKind::Popular => score.source == source_table::POPULAR,
+        RowKind::Trending => score.source == source_table::RISING,
         RowKind::ForYou | RowKind::New | RowKind::Again => {
-            ![EditorialSource::REST, TrendSource::NEW].contains(&score.source)
+            ![source_table::CATALOG, source_table::NEW].contains(&score.source)
         }
     }
 }
 
 /// Returns whether a score keeps its item in a row that may not be filled.
 pub(super) fn is_backing(kind: RowKind, score: &SourceScore) -> bool {
-    is_evidence(kind, score) || [BoostSource::NAME, QuerySource::NAME].contains(&score.source)
+    is_evidence(kind, score) || [source_table::BOOST, source_table::QUERY].contains(&score.source)
 }

@@ -15,13 +15,13 @@ use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;
 
 use super::evidence::Evidence;
-use super::fit::FitKind;
 use super::history::PastInteraction;
 use super::plan::RankingPlan;
 use super::seeds::SeedItems;
-use super::sources::{PopularSource, TrendSource};
+use super::source_table::{SourceKind, SourceWeight};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
 use crate::models::ServedLists;
+use crate::recommend::source_table::FitKind;
 
 /// With fewer cases the priors stay.
 const CASES_MIN: usize = 50;
@@ -156,7 +156,7 @@ fn build_seeds(
         Vec::from_iter(last.filter_map(|item| lists.number_to_row(*item)))
     };
     match occasion {
-        Occasion::Guest => SeedItems::from_viewed_items(None),
+        Occasion::NoSeeds => SeedItems::from_viewed_items(None),
         Occasion::InView => SeedItems::from_viewed_items(last_rows(1)),
         Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
         Occasion::Profile => {
@@ -174,11 +174,9 @@ fn to_part_scores(plan: &RankingPlan<'_>, candidate: &Candidate) -> PartScores {
     let currency = plan.evidence.currency(candidate.row, plan.trend_share);
     let mut parts = PartScores { currency, ..PartScores::default() };
     for score in &candidate.source_scores {
-        let part = match score.source {
-            PopularSource::NAME => Some(BlendPart::Popular),
-            TrendSource::RISING => Some(BlendPart::Rising),
-            TrendSource::NEW => Some(BlendPart::New),
-            name => FitKind::from_name(name).map(|kind| kind.part),
+        let part = match SourceKind::from_name(score.source).map(|kind| kind.weight) {
+            Some(SourceWeight::Learned(part)) => Some(part),
+            _ => FitKind::from_name(score.source).map(|kind| kind.part),
         };
         part.and_then(|part| parts.scores.get_mut(part as usize))
             .into_iter()

@@ -10,9 +10,9 @@ use bailiwick_proto::store::ExploredItem;
 use bailiwick_proto::v1;
 
 use super::UserHistory;
-use super::fit::FitKind;
 use super::reasons::{SIMILAR_TO, sentence_with_title, sentence_without_title};
-use super::sources::BoostSource;
+use super::source_table;
+use crate::recommend::source_table::FitKind;
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl SlateExplainer<'_> {
         let metadata = self.catalog.metadata(item.row)?;
         let is_reason = |(score, share): &&(SourceScore, f32)| {
             ScoredItem::is_reason(*share, item.score)
-                || [ExplorationOptions::NAME, PinnedRow::NAME, BoostSource::NAME]
+                || [ExplorationOptions::NAME, PinnedRow::NAME, source_table::BOOST]
                     .contains(&score.source)
         };
         let mut why: Vec<v1::Why> = Vec::new();

@@ -15,6 +15,7 @@ mod reasons;
 mod row;
 mod scorer;
 mod seeds;
+mod source_table;
 mod sources;
 
 pub use blend_learning::BlendLesson;

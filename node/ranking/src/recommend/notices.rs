@@ -12,7 +12,7 @@ use super::backing::is_evidence;
 use super::row::{
     RequestedRow, can_show_history, find_definition, leading_signal, would_hiding_tell,
 };
-use super::sources::QuerySource;
+use super::source_table;
 use crate::catalog::CatalogView;
 
 /// The most names of attributes that a notice lists.
@@ -108,7 +108,7 @@ pub fn list_notices(
     let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
     if query.words.is_some()
         && granted.contains(Signal::Context)
-        && !scores.any(|(score, _)| score.source == QuerySource::NAME)
+        && !scores.any(|(score, _)| score.source == source_table::QUERY)
     {
         add("no_match", "no item of this list has a word of context.query".into());
     }

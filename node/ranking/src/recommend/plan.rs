@@ -6,7 +6,7 @@ use bailiwick_proto::validate::{RowBoost, RowKind};
 
 use super::evidence::Evidence;
 use super::filters::find_passing_rows;
-use super::fit::{FIT_KINDS, FitKind, FitSource};
+use super::fit::FitSource;
 use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::sources::{
@@ -15,6 +15,7 @@ use super::sources::{
 };
 use super::{RecommendationInput, items_to_rows};
 use crate::catalog::PassingRows;
+use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
 /// The weight of the profile beside a session.
 const BESIDE_SESSION_SHARE: f32 = 0.5;
@@ -108,7 +109,7 @@ impl<'a> RankingPlan<'a> {
     }
 
     pub(super) fn occasion(&self) -> Occasion {
-        self.seed_sets.first().map_or(Occasion::Guest, |seeds| seeds.occasion)
+        self.seed_sets.first().map_or(Occasion::NoSeeds, |seeds| seeds.occasion)
     }
 
     /// Returns the mix of categories in the user's history, or else in the session.
@@ -151,20 +152,22 @@ impl<'a> RankingPlan<'a> {
             sources
                 .push(Box::new(PopularSource { catalog: self.evidence.catalog, ranked: popular }));
         }
-        let trends = TrendSource::build_both(self.evidence, self.trend_share);
-        for (source, part) in trends.into_iter().zip([BlendPart::Rising, BlendPart::New]) {
-            sources.extend(has_weight(part).then(|| Box::new(source) as _));
+        if has_weight(BlendPart::Rising) {
+            sources.push(Box::new(TrendSource::for_rising(self.evidence, self.trend_share)));
+        }
+        if has_weight(BlendPart::New) {
+            sources.push(Box::new(TrendSource::for_new(self.evidence)));
         }
         for (kind, seeds) in self.list_fits().filter(|(kind, _)| self.weigh_fit(kind, blends) > 0.0)
         {
-            let only_orders =
+            let only_reorders =
                 self.occasion() == Occasion::InView && kind.occasion != Occasion::InView;
             sources.push(Box::new(FitSource::new(
                 kind,
                 self.evidence,
                 seeds,
                 self.passing.as_ref(),
-                only_orders,
+                only_reorders,
             )));
         }
         sources
@@ -196,11 +199,11 @@ impl<'a> RankingPlan<'a> {
             }
         }
         if !RequestedRow::is_plain(self.row_kind) {
-            let (interests, only_orders) =
+            let (interests, only_reorders) =
                 (&request.history.interests, self.occasion() == Occasion::InView);
-            sources.push(Box::new(InterestSource { catalog, interests, popular, only_orders }));
-            if let Some(category) =
-                request.query.category.as_ref().filter(|_| self.kinship.is_none())
+            sources.push(Box::new(InterestSource { catalog, interests, popular, only_reorders }));
+            if let Some(category) = &request.query.category
+                && self.kinship.is_none()
             {
                 sources.push(Box::new(CategorySource { catalog, category, popular }));
             }

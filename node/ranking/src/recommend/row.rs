@@ -155,16 +155,30 @@ impl<'a> RequestedRow<'a> {
 
     /// Replaces the learned weights of the leading occasion. They find the next item, and most rows ask for another.
     pub(super) fn choose_blends(&self, leading: Occasion, mut learned: Blends) -> Blends {
-        // model, vectors, together, texts, recent texts, next, adjacent, orders, popular, rising, new
+        use BlendPart::*;
         let weights = match (self.kind, leading) {
-            (RowKind::Similar, Occasion::InView) => {
-                [0.1, 0.3, 0.0, 0.0, 0.1, 0.0, 0.08, 0.0, 0.002, 0.001, 0.001]
-            }
-            (RowKind::Together | RowKind::Cart, Occasion::InView) => {
-                [0.02, 0.005, 0.0, 0.0, 0.005, 0.04, 0.12, 0.5, 0.002, 0.001, 0.001]
-            }
-            (RowKind::Popular, _) => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 1.0, 0.0, 0.0],
-            (RowKind::Trending, _) => [0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.002, 1.0, 0.0],
+            (RowKind::Similar, Occasion::InView) => BlendPart::weigh(&[
+                (Model, 0.1),
+                (Vectors, 0.3),
+                (RecentTexts, 0.1),
+                (Adjacent, 0.08),
+                (Popular, 0.002),
+                (Rising, 0.001),
+                (New, 0.001),
+            ]),
+            (RowKind::Together | RowKind::Cart, Occasion::InView) => BlendPart::weigh(&[
+                (Model, 0.02),
+                (Vectors, 0.005),
+                (RecentTexts, 0.005),
+                (Next, 0.04),
+                (Adjacent, 0.12),
+                (Orders, 0.5),
+                (Popular, 0.002),
+                (Rising, 0.001),
+                (New, 0.001),
+            ]),
+            (RowKind::Popular, _) => BlendPart::weigh(&[(Popular, 1.0)]),
+            (RowKind::Trending, _) => BlendPart::weigh(&[(Popular, 0.002), (Rising, 1.0)]),
             (RowKind::New | RowKind::Again, _) => Default::default(),
             _ => return learned,
         };

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use bailiwick_core::ranking::{
-    Blend, BlendPart, Blends, Candidate, CandidateScorer, ItemLookup as _, LinearScorer, Occasion,
+    Blend, Blends, Candidate, CandidateScorer, ItemLookup as _, LinearScorer, Occasion,
     RankingParameter, RowId, SourceScore,
 };
 use bailiwick_proto::validate::RowKind;
@@ -13,13 +13,9 @@ use super::RecommendationInput;
 use super::backing::is_backing;
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
-use super::sources::{
-    AgainSource, BoostSource, CategorySource, EditorialSource, FollowedSource, InterestSource,
-    KindSource, LatestSource, PopularSource, QuerySource, TrendSource,
-};
+use super::source_table::{self, NO_SEEDS_SHARE, SOURCE_KINDS, SourceKind, SourceWeight};
+use super::sources::BoostSource;
 
-/// The weight of a guest's whole blend. Declared interests and the category in view outweigh it.
-const GUEST_SHARE: f32 = 0.2;
 /// The weight below which a source is minor, beside seeds whose stale items count in full.
 const MINOR_WEIGHT_MAX: f32 = 0.25;
 /// The least score of its kind with which an item takes turns. Weaker kinds come with the seeds by chance.
@@ -35,50 +31,21 @@ const TURN_FACTOR: f32 = 0.98;
 
 impl RankingPlan<'_> {
     pub(super) fn build_scorer(&self, blends: &Blends) -> BlendScorer<'_> {
-        let (blend, is_guest) = (blends.get(self.occasion()), self.occasion() == Occasion::Guest);
-        let weigh = |part| blend.weight(part) * if is_guest { GUEST_SHARE } else { 1.0 };
-        let parameter =
-            |source, weight, description| RankingParameter { source, description, weight };
-        let fits = self
-            .list_fits()
-            .map(|(kind, _)| parameter(kind.name, self.weigh_fit(kind, blends), kind.description));
-        let kinds = self.kinship.as_ref().map(|_| match self.row_kind {
-            RowKind::Similar => parameter(KindSource::SAME, 1.0, "the kind of the item in view"),
-            _ => parameter(KindSource::COMPLETING, 1.0, "the kinds that people here buy with it"),
+        let blend = blends.get(self.occasion());
+        let fits = self.list_fits().map(|(kind, _)| RankingParameter {
+            source: kind.name,
+            description: kind.description,
+            weight: self.weigh_fit(kind, blends),
         });
-        let fits: Vec<_> = fits.chain(kinds).filter(|fit| fit.weight > 0.0).collect();
-        let editors = match RequestedRow::is_plain(self.row_kind) {
-            true => 2e-6,
-            false if is_guest => 0.02,
-            false => 0.001,
+        let to_parameter = |kind: &SourceKind| RankingParameter {
+            source: kind.name,
+            description: kind.description,
+            weight: self.weigh_source(kind, &blend),
         };
-        let again = AgainSource::NAMES.into_iter().zip([
-            "what you viewed",
-            "what you buy repeatedly",
-            "what you left in the cart",
-        ]);
-        let again = again.map(|(name, description)| parameter(name, GUEST_SHARE, description));
-        let others = [
-            parameter(PopularSource::NAME, weigh(BlendPart::Popular), "popularity here"),
-            parameter(EditorialSource::REST, 1e-6, "the rest of the catalog, newest first"),
-            parameter(
-                TrendSource::RISING,
-                weigh(BlendPart::Rising),
-                "what many people here take now",
-            ),
-            parameter(TrendSource::NEW, weigh(BlendPart::New), "new items"),
-            parameter(EditorialSource::NAME, editors, "the editors' choice"),
-            parameter(InterestSource::NAME, 0.35, "your declared interests"),
-            parameter(CategorySource::NAME, 0.3, "the category in view"),
-            parameter(FollowedSource::NAME, FollowedSource::WEIGHT, "the sources that you follow"),
-            parameter(LatestSource::NAME, GUEST_SHARE, "the date of each item"),
-            parameter(QuerySource::NAME, QuerySource::WEIGHT, "the words of your search"),
-            parameter(
-                BoostSource::NAME,
-                BoostSource::sum_weights(self.boosts),
-                "the operator's boosts",
-            ),
-        ];
+        let is_kinship = |kind: &&SourceKind| kind.weight == SourceWeight::Kinship;
+        let kinship = SOURCE_KINDS.iter().filter(is_kinship).map(to_parameter);
+        let fits: Vec<_> = fits.chain(kinship).filter(|fit| fit.weight > 0.0).collect();
+        let others = SOURCE_KINDS.iter().filter(|kind| !is_kinship(kind)).map(to_parameter);
         BlendScorer {
             plan: self,
             blend,
@@ -86,7 +53,24 @@ impl RankingPlan<'_> {
             limit: 0,
             can_fill: true,
             turn_factors: OnceCell::new(),
-            parameters: fits.into_iter().chain(others).chain(again).collect(),
+            parameters: fits.into_iter().chain(others).collect(),
+        }
+    }
+
+    fn weigh_source(&self, kind: &SourceKind, blend: &Blend) -> f32 {
+        let has_seeds = self.occasion() != Occasion::NoSeeds;
+        match kind.weight {
+            SourceWeight::Fixed(weight) => weight,
+            SourceWeight::Learned(part) if has_seeds => blend.weight(part),
+            SourceWeight::Learned(part) => blend.weight(part) * NO_SEEDS_SHARE,
+            SourceWeight::Kinship => {
+                let asked = self.kinship.as_ref().map(|kinship| kinship.source_name());
+                f32::from(asked == Some(kind.name))
+            }
+            SourceWeight::Editors if RequestedRow::is_plain(self.row_kind) => 2e-6,
+            SourceWeight::Editors if has_seeds => 0.001,
+            SourceWeight::Editors => 0.02,
+            SourceWeight::Boosts => BoostSource::sum_weights(self.boosts),
         }
     }
 }
@@ -125,7 +109,7 @@ impl BlendScorer<'_> {
     /// Returns the kind and the sum of the fits, for a candidate that completes the seeds.
     fn weigh_complement(&self, candidate: &Candidate) -> Option<(u32, f32)> {
         let (row, scores) = (candidate.row, &candidate.source_scores);
-        let of_kind = scores.iter().find(|score| score.source == KindSource::COMPLETING)?;
+        let of_kind = scores.iter().find(|score| score.source == source_table::COMPLETES)?;
         let is_complement = of_kind.score >= COMPLEMENT_SCORE_MIN
             && self.plan.kinship.as_ref()?.fit_factor(row) >= COMPLEMENT_FACTOR_MIN;
         let rest: f32 = scores.iter().map(|score| self.weigh(score, 0.0)).sum();
@@ -206,7 +190,8 @@ impl CandidateScorer for BlendScorer<'_> {
             .iter()
             .find(|known| known.source == source)
             .map_or(0.0, |known| known.weight);
-        weight < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { GUEST_SHARE }
+        weight
+            < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {

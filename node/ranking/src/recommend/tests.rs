@@ -23,7 +23,7 @@ use bailiwick_proto::validate::EventKind;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
 use super::evidence::Evidence;
-use super::fit::{FIT_KINDS, FitKind, FitSource};
+use super::fit::FitSource;
 use super::history::{PastInteraction, UserHistory};
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
@@ -34,6 +34,7 @@ use super::{
 };
 use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
 use crate::models::{ModelFile, ServedLists, ServedModel};
+use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
 mod filters;
 mod next_item;

@@ -7,7 +7,7 @@ use std::cell::OnceCell;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, CandidateSource, Occasion, RowFilter, RowId, SourceError, SourceScore,
+    BlendPart, CandidateSource, RowFilter, RowId, SourceError, SourceScore,
 };
 use bailiwick_learning::TextScores;
 
@@ -15,56 +15,8 @@ use self::lists::ListScores;
 use self::vectors::{ModelScores, VectorScores};
 use super::evidence::Evidence;
 use super::seeds::SeedItems;
+use super::source_table::FitKind;
 use crate::catalog::PassingRows;
-
-/// The name and the description of one source. Users see the description.
-pub(super) struct FitKind {
-    pub(super) occasion: Occasion,
-    pub(super) part: BlendPart,
-    pub(super) name: &'static str,
-    pub(super) description: &'static str,
-}
-
-macro_rules! fit_kinds {
-    ($($occasion:ident $part:ident $name:literal $description:literal,)+) => {
-        /// All sources that fit items to seeds.
-        pub(super) const FIT_KINDS: &[FitKind] = &[$(FitKind {
-            occasion: Occasion::$occasion,
-            part: BlendPart::$part,
-            name: $name,
-            description: $description,
-        }),+];
-    };
-}
-
-fit_kinds! {
-    Profile Model "profile" "similarity to your history",
-    Profile Vectors "profile_vectors" "similarity of content to your history",
-    Profile Together "taken_together" "what people here took along",
-    Profile Texts "similar_texts" "what items share with your history",
-    Profile RecentTexts "profile_texts" "what items share with your last ones",
-    Profile Next "profile_next" "what people here took after your last items",
-    Profile Adjacent "profile_adjacent" "what people here took right after your last item",
-    Profile Orders "profile_orders" "what people here bought with your last items",
-    Session Model "session" "similarity to this session",
-    Session Vectors "session_vectors" "similarity of content to this session",
-    Session RecentTexts "session_texts" "what items share with this session",
-    Session Next "session_next" "what people here took after this session's items",
-    Session Adjacent "session_adjacent" "what people here took right after this session's last item",
-    Session Orders "session_orders" "what people here bought with this session's items",
-    InView Model "in_view" "similarity to the item in view",
-    InView Vectors "in_view_vectors" "similarity of content to the item in view",
-    InView RecentTexts "in_view_texts" "what items share with the item in view",
-    InView Next "in_view_next" "what people here took after the item in view",
-    InView Adjacent "in_view_adjacent" "what people here took right after the item in view",
-    InView Orders "in_view_orders" "what people here bought with the item in view",
-}
-
-impl FitKind {
-    pub(super) fn from_name(name: &str) -> Option<&'static Self> {
-        FIT_KINDS.iter().find(|kind| kind.name == name)
-    }
-}
 
 /// The scores of all rows by one part, for one set of seeds.
 trait RowScores {
@@ -98,7 +50,7 @@ pub(super) struct FitSource<'a> {
     evidence: &'a Evidence<'a>,
     seeds: &'a SeedItems,
     passing: Option<&'a PassingRows>,
-    only_orders: bool,
+    only_reorders: bool,
     /// The scores. They are computed once it is known which rows may be shown.
     scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
 }
@@ -109,9 +61,9 @@ impl<'a> FitSource<'a> {
         evidence: &'a Evidence<'a>,
         seeds: &'a SeedItems,
         passing: Option<&'a PassingRows>,
-        only_orders: bool,
+        only_reorders: bool,
     ) -> Self {
-        Self { kind, evidence, seeds, passing, only_orders, scores: OnceCell::new() }
+        Self { kind, evidence, seeds, passing, only_reorders, scores: OnceCell::new() }
     }
 
     fn compute_scores(
@@ -152,8 +104,8 @@ impl CandidateSource for FitSource<'_> {
         [self.seeds.signal, Signal::Aggregate].into_iter().collect()
     }
 
-    fn only_orders(&self) -> bool {
-        self.only_orders
+    fn only_reorders(&self) -> bool {
+        self.only_reorders
     }
 
     fn find_candidates(

@@ -10,64 +10,82 @@ use bailiwick_proto::validate::EventKind;
 use super::CandidateResult;
 use crate::catalog::CatalogView;
 use crate::recommend::row::can_show_history;
+use crate::recommend::source_table;
 use crate::recommend::{PastInteraction, RecommendationInput};
+
+/// The item at this place scores half as much as the first.
+const HALVING_PLACES: f32 = 10.0;
 
 /// The items of the history and of the session, best first.
 pub(in crate::recommend) struct AgainSource(Vec<(RowId, SourceScore)>);
 
-impl AgainSource {
-    /// The names of the three groups, the lowest first.
-    pub(in crate::recommend) const NAMES: [&'static str; 3] =
-        ["seen_before", "bought_often", "left_in_cart"];
+/// The cause for which an item is wanted again, the weakest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum AgainCause {
+    Viewed,
+    BoughtOften,
+    LeftInCart,
+}
 
+impl AgainCause {
+    fn from_interaction(interaction: &PastInteraction) -> Option<Self> {
+        let has = |kind| interaction.kinds().contains(kind);
+        if has(EventKind::Cart) && !has(EventKind::Purchase) {
+            Some(Self::LeftInCart)
+        } else if has(EventKind::Purchase) && interaction.is_bought_again {
+            Some(Self::BoughtOften)
+        } else {
+            (has(EventKind::View) || has(EventKind::Play)).then_some(Self::Viewed)
+        }
+    }
+
+    fn source_name(self) -> &'static str {
+        match self {
+            Self::Viewed => source_table::SEEN_BEFORE,
+            Self::BoughtOften => source_table::BOUGHT_OFTEN,
+            Self::LeftInCart => source_table::LEFT_IN_CART,
+        }
+    }
+}
+
+impl AgainSource {
     pub(in crate::recommend) fn new(
         request: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
         granted: SignalSet,
     ) -> Self {
-        let session =
-            request.query.session.iter().rev().filter(|_| granted.contains(Signal::Session));
-        let history = request.history.behavior.iter().filter(|_| can_show_history(request));
-        let history =
-            history.filter_map(|own| Some((&own.item, choose_group(own)?, Signal::Behavior)));
-        let (mut found, mut seen) = (
-            Vec::from_iter(session.map(|item| (item, 0, Signal::Session)).chain(history)),
-            BTreeSet::new(),
-        );
-        found.sort_by_key(|(_, group, _)| std::cmp::Reverse(*group));
-        let usable = found.into_iter().filter_map(|(item, group, signal)| {
-            let row = catalog
-                .find_row(item)
-                .filter(|row| request.can_use_row(catalog, *row) && seen.insert(*row))?;
-            Some((row, *Self::NAMES.get(group)?, Some(signal)))
-        });
-        let score = |((row, source, signal), place): (_, u16)| {
-            (
-                row,
-                SourceScore {
-                    source,
-                    signal,
-                    score: 10.0 / f32::from(place),
+        let mut found = Vec::new();
+        if granted.contains(Signal::Session) {
+            let session = request.query.session.iter().rev();
+            found.extend(session.map(|item| (item, AgainCause::Viewed, Signal::Session)));
+        }
+        if can_show_history(request) {
+            found.extend(request.history.behavior.iter().filter_map(|own| {
+                Some((&own.item, AgainCause::from_interaction(own)?, Signal::Behavior))
+            }));
+        }
+        found.sort_by_key(|(_, cause, _)| std::cmp::Reverse(*cause));
+        let mut seen = BTreeSet::new();
+        let mut scored = Vec::new();
+        for (item, cause, signal) in found {
+            let Some(row) = catalog.find_row(item) else { continue };
+            if request.can_use_row(catalog, row) && seen.insert(row) {
+                let score = SourceScore {
+                    source: cause.source_name(),
+                    signal: Some(signal),
+                    score: HALVING_PLACES / (HALVING_PLACES + scored.len() as f32),
                     explanation_item: None,
-                },
-            )
-        };
-        Self(usable.zip(10..).map(score).collect())
-    }
-}
-
-fn choose_group(interaction: &PastInteraction) -> Option<usize> {
-    let has = |kind| interaction.kinds().contains(kind);
-    match has(EventKind::Purchase) {
-        false if has(EventKind::Cart) => Some(2),
-        true if interaction.is_bought_again => Some(1),
-        _ => (has(EventKind::View) || has(EventKind::Play)).then_some(0),
+                };
+                scored.push((row, score));
+            }
+        }
+        Self(scored)
     }
 }
 
 impl CandidateSource for AgainSource {
     fn name(&self) -> &'static str {
-        Self::NAMES[0]
+        source_table::SEEN_BEFORE
     }
 
     /// The constructor has taken only the items whose signal is granted.

@@ -8,6 +8,7 @@ use bailiwick_proto::validate::RowBoost;
 
 use super::{CandidateResult, newest_passing, score_rows, to_source_score};
 use crate::catalog::CatalogView;
+use crate::recommend::source_table;
 
 /// The boosts that hold for one request. An item scores its share of all their weight.
 pub(in crate::recommend) struct BoostSource<'a> {
@@ -16,8 +17,6 @@ pub(in crate::recommend) struct BoostSource<'a> {
 }
 
 impl BoostSource<'_> {
-    pub(in crate::recommend) const NAME: &'static str = "boost";
-
     pub(in crate::recommend) fn sum_weights(boosts: &[&RowBoost]) -> f32 {
         boosts.iter().map(|boost| boost.weight).sum()
     }
@@ -25,7 +24,7 @@ impl BoostSource<'_> {
 
 impl CandidateSource for BoostSource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::BOOST
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -60,6 +59,6 @@ impl CandidateSource for BoostSource<'_> {
                 && boost.filter.is_allowed(row, item)
         });
         let weight: f32 = own.map(|boost| boost.weight).sum();
-        to_source_score(Self::NAME, None, weight / Self::sum_weights(self.boosts))
+        to_source_score(source_table::BOOST, None, weight / Self::sum_weights(self.boosts))
     }
 }

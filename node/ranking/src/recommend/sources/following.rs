@@ -10,6 +10,7 @@ use bailiwick_core::ranking::{
 };
 
 use crate::catalog::CatalogView;
+use crate::recommend::source_table;
 
 /// The newest items of followed creators, as many as fit into the slate.
 pub(in crate::recommend) struct FollowedSource {
@@ -17,10 +18,6 @@ pub(in crate::recommend) struct FollowedSource {
 }
 
 impl FollowedSource {
-    pub(in crate::recommend) const NAME: &'static str = "followed";
-    /// Half of this weight exceeds all contextual sources together. So only the packs' minimums displace such an item.
-    pub(in crate::recommend) const WEIGHT: f32 = 4.0;
-
     /// Returns the source, if it has an item. A follow names an item and means its creator, or the item if it has none.
     pub(in crate::recommend) fn from_follows(
         catalog: &CatalogView<'_>,
@@ -53,8 +50,11 @@ impl FollowedSource {
     /// Lets nothing but their dates order the followed items of a slate.
     pub(in crate::recommend) fn order_slate(items: &mut [ScoredItem]) {
         for item in items.iter_mut() {
-            if let Some(own) =
-                item.contributions.iter().find(|(score, _)| score.source == Self::NAME).cloned()
+            if let Some(own) = item
+                .contributions
+                .iter()
+                .find(|(score, _)| score.source == source_table::FOLLOWED)
+                .cloned()
             {
                 (item.score, item.contributions) = (own.1, vec![own]);
             }
@@ -65,7 +65,7 @@ impl FollowedSource {
 
 impl CandidateSource for FollowedSource {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::FOLLOWED
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -78,7 +78,7 @@ impl CandidateSource for FollowedSource {
         filter: &RowFilter<'_>,
     ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
         let score = |place| SourceScore {
-            source: Self::NAME,
+            source: source_table::FOLLOWED,
             signal: Some(Signal::Follows),
             score: 0.5 + 0.5 / f32::from(place),
             explanation_item: None,

@@ -15,6 +15,7 @@ use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;
+use crate::recommend::source_table;
 
 /// The items of the seeds' kinds whose orders count too, their least kinship, and the weight of each.
 const KIN_MAX: usize = 60;
@@ -42,6 +43,13 @@ pub(in crate::recommend) struct RowKinship<'a> {
 }
 
 impl<'a> RowKinship<'a> {
+    pub(in crate::recommend) fn source_name(&self) -> &'static str {
+        match self.row_kind {
+            RowKind::Similar => source_table::SAME_KIND,
+            _ => source_table::COMPLETES,
+        }
+    }
+
     pub(in crate::recommend) fn new(
         row_kind: RowKind,
         evidence: &'a Evidence<'a>,
@@ -113,17 +121,13 @@ pub(in crate::recommend) struct KindSource<'a> {
 }
 
 impl<'a> KindSource<'a> {
-    pub(in crate::recommend) const SAME: &'static str = "same_kind";
-    pub(in crate::recommend) const COMPLETING: &'static str = "completes";
-
     pub(in crate::recommend) fn new(
         kinship: &'a RowKinship<'a>,
         passing: Option<&'a PassingRows>,
     ) -> Self {
-        let (name, kinds) = match kinship.row_kind {
-            RowKind::Similar => (Self::SAME, &kinship.own),
-            _ => (Self::COMPLETING, &kinship.complements),
-        };
+        let name = kinship.source_name();
+        let kinds =
+            if name == source_table::SAME_KIND { &kinship.own } else { &kinship.complements };
         Self { name, kinds, counted: kinship.counted.as_ref(), passing }
     }
 }
@@ -167,6 +171,9 @@ impl CandidateSource for KindSource<'_> {
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.kinds.find_nearest(row).filter(|_| self.name == Self::SAME).map(|(seed, _)| seed)
+        self.kinds
+            .find_nearest(row)
+            .filter(|_| self.name == source_table::SAME_KIND)
+            .map(|(seed, _)| seed)
     }
 }

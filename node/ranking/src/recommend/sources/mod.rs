@@ -25,6 +25,7 @@ use bailiwick_core::ranking::{
 };
 
 use super::history::InterestProfile;
+use super::source_table;
 use crate::catalog::{CatalogView, PassingRows};
 
 /// The number of newest items among which declared creators and languages are looked for.
@@ -104,13 +105,9 @@ pub(super) struct PopularSource<'a> {
     pub(super) ranked: &'a [(ItemId, f64)],
 }
 
-impl PopularSource<'_> {
-    pub(super) const NAME: &'static str = "popular";
-}
-
 impl CandidateSource for PopularSource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::POPULAR
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -125,7 +122,7 @@ impl CandidateSource for PopularSource<'_> {
             Some((
                 row,
                 SourceScore {
-                    source: Self::NAME,
+                    source: source_table::POPULAR,
                     signal: Some(Signal::Aggregate),
                     score,
                     explanation_item: None,
@@ -148,13 +145,9 @@ pub(super) struct CategorySource<'a> {
     pub(super) popular: &'a [(ItemId, f64)],
 }
 
-impl CategorySource<'_> {
-    pub(super) const NAME: &'static str = "category";
-}
-
 impl CandidateSource for CategorySource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::CATEGORY
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -172,7 +165,7 @@ impl CandidateSource for CategorySource<'_> {
             let others = others.filter(|row| !listed.contains(row));
             rows.extend(filter.select(others).take(wanted - listed.len()));
         }
-        Ok(score_by_rank(Self::NAME, Some(Signal::Context), rows.into_iter(), wanted))
+        Ok(score_by_rank(source_table::CATEGORY, Some(Signal::Context), rows.into_iter(), wanted))
     }
 }
 
@@ -182,13 +175,11 @@ pub(super) struct InterestSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) interests: &'a InterestProfile,
     /// Whether an item in view chooses the slate.
-    pub(super) only_orders: bool,
+    pub(super) only_reorders: bool,
     pub(super) popular: &'a [(ItemId, f64)],
 }
 
 impl InterestSource<'_> {
-    pub(super) const NAME: &'static str = "interests";
-
     /// Returns the number of newest items to search. Categories alone need none, because they have an index.
     fn newest_items_max(&self) -> usize {
         match self.interests.creators.is_empty() && self.interests.languages.is_empty() {
@@ -210,15 +201,15 @@ impl InterestSource<'_> {
 
 impl CandidateSource for InterestSource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::INTERESTS
     }
 
     fn required_signals(&self) -> SignalSet {
         signal_set(&[Signal::Explicit, Signal::Aggregate])
     }
 
-    fn only_orders(&self) -> bool {
-        self.only_orders && !self.interests.is_empty()
+    fn only_reorders(&self) -> bool {
+        self.only_reorders && !self.interests.is_empty()
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
@@ -239,7 +230,7 @@ impl CandidateSource for InterestSource<'_> {
             let fresh = filter.select(others.chain(newest)).filter(|row| listed.insert(*row));
             rows.extend(fresh.take(wanted - rows.len()));
         }
-        Ok(score_by_rank(Self::NAME, Some(Signal::Explicit), rows.into_iter(), wanted))
+        Ok(score_by_rank(source_table::INTERESTS, Some(Signal::Explicit), rows.into_iter(), wanted))
     }
 }
 
@@ -247,12 +238,6 @@ impl CandidateSource for InterestSource<'_> {
 pub(super) struct EditorialSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) passing: Option<&'a PassingRows>,
-}
-
-impl EditorialSource<'_> {
-    pub(super) const NAME: &'static str = "editorial";
-    /// The name for the items that no editor chose.
-    pub(super) const REST: &'static str = "catalog";
 }
 
 /// Returns the passing rows in the order of `all`. It walks through `all` for as long as `sort` would take, and sorts if
@@ -287,13 +272,9 @@ pub(super) struct LatestSource<'a> {
     pub(super) passing: Option<&'a PassingRows>,
 }
 
-impl LatestSource<'_> {
-    pub(super) const NAME: &'static str = "latest";
-}
-
 impl CandidateSource for LatestSource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::LATEST
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -304,13 +285,13 @@ impl CandidateSource for LatestSource<'_> {
         let rows = order_passing(self.catalog.latest_rows(), self.passing, |rows| {
             self.catalog.sort_latest_first(rows)
         });
-        Ok(score_by_rank(Self::NAME, Some(Signal::Catalog), filter.select(rows), wanted))
+        Ok(score_by_rank(source_table::LATEST, Some(Signal::Catalog), filter.select(rows), wanted))
     }
 }
 
 impl CandidateSource for EditorialSource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::EDITORIAL
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -327,11 +308,11 @@ impl CandidateSource for EditorialSource<'_> {
         };
         let newest = newest_passing(self.catalog, self.passing).filter(|row| !ranked(row));
         let rows = filter.select(self.catalog.editorial_rows().chain(newest));
-        let mut found = score_by_rank(Self::NAME, None, rows, wanted);
+        let mut found = score_by_rank(source_table::EDITORIAL, None, rows, wanted);
         found
             .iter_mut()
             .filter(|(row, _)| !ranked(row))
-            .for_each(|(_, score)| score.source = Self::REST);
+            .for_each(|(_, score)| score.source = source_table::CATALOG);
         Ok(found)
     }
 }

@@ -8,6 +8,7 @@ use bailiwick_learning::{NeighborScores, TextIndex};
 
 use super::{CandidateResult, score_rows, signal_set, to_source_score};
 use crate::catalog::PassingRows;
+use crate::recommend::source_table;
 
 /// The search for one query.
 pub(in crate::recommend) struct QuerySource<'a> {
@@ -18,10 +19,6 @@ pub(in crate::recommend) struct QuerySource<'a> {
 }
 
 impl<'a> QuerySource<'a> {
-    pub(in crate::recommend) const NAME: &'static str = "query";
-    /// An item with one of three words still beats the best fit to a profile.
-    pub(in crate::recommend) const WEIGHT: f32 = 6.0;
-
     pub(in crate::recommend) fn new(
         texts: &'a TextIndex,
         words: &'a str,
@@ -33,7 +30,7 @@ impl<'a> QuerySource<'a> {
 
 impl CandidateSource for QuerySource<'_> {
     fn name(&self) -> &'static str {
-        Self::NAME
+        source_table::QUERY
     }
 
     fn required_signals(&self) -> SignalSet {
@@ -49,6 +46,6 @@ impl CandidateSource for QuerySource<'_> {
     }
 
     fn score(&self, row: RowId) -> Option<SourceScore> {
-        to_source_score(Self::NAME, Some(Signal::Context), self.scores.get()?.score(row))
+        to_source_score(source_table::QUERY, Some(Signal::Context), self.scores.get()?.score(row))
     }
 }

@@ -4,6 +4,7 @@ use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceError, SourceScore};
 
 use crate::recommend::evidence::Evidence;
+use crate::recommend::source_table;
 
 /// One list of the domain's trends.
 pub(in crate::recommend) struct TrendSource<'a> {
@@ -14,18 +15,12 @@ pub(in crate::recommend) struct TrendSource<'a> {
 }
 
 impl<'a> TrendSource<'a> {
-    pub(in crate::recommend) const RISING: &'static str = "rising";
-    pub(in crate::recommend) const NEW: &'static str = "new";
+    pub(in crate::recommend) fn for_rising(evidence: &'a Evidence<'a>, share: f32) -> Self {
+        Self { name: source_table::RISING, evidence, share }
+    }
 
-    pub(in crate::recommend) fn build_both(
-        evidence: &'a Evidence<'a>,
-        trend_share: f32,
-    ) -> [Self; 2] {
-        [(Self::RISING, trend_share), (Self::NEW, 1.0)].map(|(name, share)| Self {
-            name,
-            evidence,
-            share,
-        })
+    pub(in crate::recommend) fn for_new(evidence: &'a Evidence<'a>) -> Self {
+        Self { name: source_table::NEW, evidence, share: 1.0 }
     }
 }
 
@@ -58,7 +53,7 @@ impl CandidateSource for TrendSource<'_> {
                     .is_some_and(|row| !self.evidence.catalog.is_sensitive(row))
         };
         let (ranked, signal): (Box<dyn Iterator<Item = (u32, f32)>>, _) = match self.name {
-            Self::RISING => {
+            source_table::RISING => {
                 (Box::new(trends.list_rising(users_min).filter(is_released)), Signal::Aggregate)
             }
             _ => (Box::new(trends.list_new()), Signal::Catalog),

@@ -46,7 +46,7 @@ fn the_last_click_weighs_most_in_a_profile_and_in_a_session() {
 }
 
 #[test]
-fn the_item_in_view_chooses_the_slate_and_the_profile_only_orders_it() {
+fn the_item_in_view_chooses_the_slate_and_the_profile_only_reorders_it() {
     let catalog = with_lists(two_series());
     let guest = rows(&catalog, &liked(&[]), viewing("0005"));
     let known = rows(&catalog, &in_order(&[110, 111, 112, 22]), viewing("0005"));

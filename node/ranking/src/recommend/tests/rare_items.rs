@@ -58,7 +58,7 @@ fn declared_creators_and_languages_are_found_among_unpopular_items() {
             catalog: &catalog,
             interests: &interests,
             popular: &popular,
-            only_orders: false,
+            only_reorders: false,
         };
         let found = source.find_candidates(100, &RowFilter::new(&|_| true)).unwrap();
         names(&catalog, &found)
