@@ -47,16 +47,30 @@ pub(crate) enum BackupRound {
     Full,
 }
 
+/// A part of the backup that is copied in rounds of its own.
+#[derive(Clone, Copy)]
+enum BackupPart<'a> {
+    Group(&'a RaftGroup),
+    /// The decision logs and the models.
+    Files,
+}
+
+/// The name of a part. It outlives a group's stay on this node.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum PartName {
+    Files,
+    Group(GroupId),
+}
+
 /// Writes the backup of one node.
 pub(crate) struct BackupWriter {
     pub(super) parts: Arc<NodeComponents>,
     pub(super) store: BackupStore,
     pub(super) settings: BackupSettings,
     pub(super) log: WriteAheadLog,
-    /// One round at a time for each group, and for the files under `None`. Each holds the number of rounds that have
-    /// failed in a row.
-    rounds: BTreeMap<Option<GroupId>, Mutex<u32>>,
-    failures: parking_lot::Mutex<BTreeMap<Option<GroupId>, String>>,
+    /// One round at a time for each part. Each holds the number of rounds that have failed in a row.
+    rounds: BTreeMap<PartName, Mutex<u32>>,
+    failures: parking_lot::Mutex<BTreeMap<PartName, String>>,
 }
 
 impl BackupWriter {
@@ -67,7 +81,7 @@ impl BackupWriter {
         log: WriteAheadLog,
     ) -> Self {
         let groups = parts.machine.config.list_groups(parts.context.domain());
-        let subjects = groups.into_iter().map(Some).chain([None]);
+        let subjects = groups.into_iter().map(PartName::Group).chain([PartName::Files]);
         let rounds = subjects.map(|subject| (subject, Mutex::default())).collect();
         Self { parts, store, settings, log, rounds, failures: Default::default() }
     }
@@ -84,23 +98,28 @@ impl BackupWriter {
         (self.parts.context.clock)()
     }
 
-    /// Copies one group, or the files, round after round. Runs until it is cancelled.
-    pub(crate) async fn maintain(self: Arc<Self>, group: Option<Arc<RaftGroup>>) {
+    /// Copies the files, round after round. Runs until it is cancelled.
+    pub(crate) async fn maintain_files(self: Arc<Self>) {
         let mut ticks = steady_ticks(self.settings.interval);
+        loop {
+            ticks.tick().await;
+            let _ = self.run_round(BackupPart::Files, BackupRound::Timed).await;
+        }
+    }
+
+    /// Copies one group, round after round. Runs until it is cancelled.
+    pub(crate) async fn maintain_group(self: Arc<Self>, group: Arc<RaftGroup>) {
+        let mut ticks = steady_ticks(self.settings.interval);
+        let is_control = *group.id() == GroupId::Control;
         let mut copied_position = None;
         loop {
-            match group.as_deref().filter(|group| *group.id() == GroupId::Control) {
-                Some(control) => tokio::select! {
-                    _ = ticks.tick() => {}
-                    () = self.await_statement(control, copied_position) => {}
-                },
-                None => drop(ticks.tick().await),
+            tokio::select! {
+                _ = ticks.tick() => {}
+                () = self.await_statement(&group, copied_position), if is_control => {}
             }
             copied_position = Some(self.parts.control.view().shared_ledger.position());
-            let _ = self.run_round(group.as_deref(), BackupRound::Timed).await;
-            if let Some(group) = &group {
-                self.purge_log(group).await;
-            }
+            let _ = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
+            self.purge_log(&group).await;
         }
     }
 
@@ -124,7 +143,7 @@ impl BackupWriter {
         if self.parts.order.leases.is_alone() {
             return Ok(false);
         }
-        self.run_round(Some(&control), BackupRound::Timed).await.map(|()| true)
+        self.run_round(BackupPart::Group(&control), BackupRound::Timed).await.map(|()| true)
     }
 
     /// Returns the warning about a place that refuses to delete.
@@ -135,9 +154,9 @@ impl BackupWriter {
     /// Copies all that this node is responsible for.
     pub(crate) async fn copy_all(&self, round: BackupRound) -> Result<(), BackupError> {
         let groups = Vec::from_iter(self.parts.groups.iter_served());
-        let groups = groups.iter().map(|group| self.run_round(Some(group), round));
+        let groups = groups.iter().map(|group| self.run_round(BackupPart::Group(group), round));
         let copied = join_all(Vec::from_iter(groups)).await;
-        copied.into_iter().chain([self.run_round(None, round).await]).collect()
+        copied.into_iter().chain([self.run_round(BackupPart::Files, round).await]).collect()
     }
 
     /// Copies the entries that a rewrite is about to purge, and lets decisions expire.
@@ -149,8 +168,9 @@ impl BackupWriter {
         expiry: Option<LogExpiry>,
     ) -> Result<(), BackupError> {
         let groups = self.parts.groups.iter_served().map(|group| async move {
-            let copied = self.run_round(Some(&group), BackupRound::Timed).await;
-            let failed_rounds = *self.rounds.get(&Some(group.id().clone()))?.lock().await;
+            let copied = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
+            let failed_rounds =
+                *self.rounds.get(&PartName::Group(group.id().clone()))?.lock().await;
             copied.err().filter(|_| self.settings.interval * failed_rounds < HELD_REWRITE_MAX)
         });
         if let Some(error) = join_all(Vec::from_iter(groups)).await.into_iter().flatten().next() {
@@ -164,17 +184,16 @@ impl BackupWriter {
         Ok(())
     }
 
-    async fn run_round(
-        &self,
-        group: Option<&RaftGroup>,
-        round: BackupRound,
-    ) -> Result<(), BackupError> {
-        let subject = group.map(|group| group.id().clone());
+    async fn run_round(&self, part: BackupPart<'_>, round: BackupRound) -> Result<(), BackupError> {
+        let subject = match part {
+            BackupPart::Group(group) => PartName::Group(group.id().clone()),
+            BackupPart::Files => PartName::Files,
+        };
         let Some(failed_rounds) = self.rounds.get(&subject) else { return Ok(()) };
         let mut failed_rounds = failed_rounds.lock().await;
-        let outcome = match group {
-            Some(group) => self.copy_group(group, round).await,
-            None => self.copy_files(round).await,
+        let outcome = match part {
+            BackupPart::Group(group) => self.copy_group(group, round).await,
+            BackupPart::Files => self.copy_files(round).await,
         };
         *failed_rounds = if outcome.is_ok() { 0 } else { failed_rounds.saturating_add(1) };
         let mut failures = self.failures.lock();
@@ -184,7 +203,10 @@ impl BackupWriter {
             }
             _ => failures.remove(&subject),
         };
-        failures.retain(|id, _| id.as_ref().is_none_or(|id| self.parts.groups.get(id).is_some()));
+        failures.retain(|name, _| match name {
+            PartName::Group(id) => self.parts.groups.get(id).is_some(),
+            PartName::Files => true,
+        });
         self.parts.machine.report("backup", failures.values().next().cloned());
         self.parts.machine.report("backup deletion", self.store.describe_undeleted());
         self.parts

@@ -67,7 +67,7 @@ impl GroupMover {
             tasks.spawn_cancellable(format!("pulse of {id}"), run_pulse(group(), started_at)),
         ];
         running.extend(self.backup.clone().map(|backup| {
-            tasks.spawn_cancellable(format!("backup of {id}"), backup.maintain(Some(group())))
+            tasks.spawn_cancellable(format!("backup of {id}"), backup.maintain_group(group()))
         }));
         let watching = escalate_raft_failure(group(), tasks.clone());
         tasks.spawn_cancellable(format!("watch {id}"), async move {

@@ -140,7 +140,7 @@ impl NodeCore {
         tasks.spawn_cancellable("census", Arc::clone(&services.audit).maintain_census());
         tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());
         if let Some(backup) = &upkeep().backup {
-            tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain(None));
+            tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain_files());
         }
         let Some(certificates) = parts.machine.certificates.clone() else { return };
         tasks.spawn_cancellable("certificates", certificates.maintain());

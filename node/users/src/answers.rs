@@ -1,5 +1,6 @@
 //! The meaning of a user's answers about consent, sensitive attributes and the switch.
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{
     Consent, PersonalizationToggle as Toggle, SensitiveConsent as Sensitive,
 };
@@ -13,6 +14,35 @@ pub enum AnswerMeaning {
     Permits,
     /// The user objects.
     Refuses,
+}
+
+/// The times at which a user answered each question; 0 for never.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct AnswerTimes {
+    /// The time of the consent to the use of stored data.
+    pub consent: UnixMillis,
+    /// The time of the answer about sensitive attributes.
+    pub sensitive: UnixMillis,
+    /// The time at which the personalization switch was set.
+    pub toggle: UnixMillis,
+}
+
+impl AnswerTimes {
+    /// Reads the times of a row or a message. Earlier releases wrote none.
+    pub(crate) fn from_stored(stored_ms: &[i64]) -> Option<Self> {
+        let [consent, sensitive, toggle] = <[i64; 3]>::try_from(stored_ms).ok()?.map(UnixMillis);
+        Some(Self { consent, sensitive, toggle })
+    }
+
+    /// Returns the times as rows and messages hold them.
+    #[must_use]
+    pub fn to_stored(self) -> Vec<i64> {
+        vec![self.consent.0, self.sensitive.0, self.toggle.0]
+    }
+
+    pub(crate) fn latest(self) -> UnixMillis {
+        self.consent.max(self.sensitive).max(self.toggle)
+    }
 }
 
 /// The answer to one of the three questions that a user is asked.

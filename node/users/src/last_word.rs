@@ -136,16 +136,23 @@ impl KnownUser {
         date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis> + Copy,
     ) {
         let own = &mut self.choices;
-        let ([consent, sensitive, toggle], [consent_at, sensitive_at, toggle_at]) =
-            (&mut own.answered_at, other.answered_at);
-        take_refusal((&mut own.consent, consent), (other.consent, consent_at), date_refusal);
+        let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
         take_refusal(
-            (&mut own.sensitive, sensitive),
-            (other.sensitive, sensitive_at),
+            (&mut own.consent, &mut own_at.consent),
+            (other.consent, other_at.consent),
             date_refusal,
         );
-        take_refusal((&mut own.toggle, toggle), (other.toggle, toggle_at), date_refusal);
-        own.asked_at = own.answered_at.into_iter().fold(own.asked_at, UnixMillis::max);
+        take_refusal(
+            (&mut own.sensitive, &mut own_at.sensitive),
+            (other.sensitive, other_at.sensitive),
+            date_refusal,
+        );
+        take_refusal(
+            (&mut own.toggle, &mut own_at.toggle),
+            (other.toggle, other_at.toggle),
+            date_refusal,
+        );
+        own.asked_at = own.asked_at.max(own.answered_at.latest());
     }
 
     fn take_child_age(&mut self, other: &Self) {
@@ -179,13 +186,14 @@ impl KnownUser {
             return Err(CommandRefusal::superseded());
         }
         own.asked_at = patch.asked_at;
-        own.consent = patch.consent.unwrap_or(own.consent);
-        own.sensitive = patch.sensitive.unwrap_or(own.sensitive);
-        own.toggle = patch.toggle.unwrap_or(own.toggle);
-        let is_answered =
-            [patch.consent.is_some(), patch.sensitive.is_some(), patch.toggle.is_some()];
-        for (at, _) in own.answered_at.iter_mut().zip(is_answered).filter(|(_, is)| *is) {
-            *at = patch.asked_at;
+        if let Some(consent) = patch.consent {
+            (own.consent, own.answered_at.consent) = (consent, patch.asked_at);
+        }
+        if let Some(sensitive) = patch.sensitive {
+            (own.sensitive, own.answered_at.sensitive) = (sensitive, patch.asked_at);
+        }
+        if let Some(toggle) = patch.toggle {
+            (own.toggle, own.answered_at.toggle) = (toggle, patch.asked_at);
         }
         (own.answered_at, own.left_at) =
             patch.merged.unwrap_or((own.answered_at, left_at.filter(|_| !patch.has_permission())));
@@ -226,7 +234,7 @@ impl KnownUser {
         }
         let is_new = self.choices == ConsentState::default();
         let own = &mut self.choices;
-        let [answered_at, ..] = &mut own.answered_at;
+        let answered_at = &mut own.answered_at.consent;
         let is_taken = match consent.meaning() {
             _ if is_new && self.erased_at.is_some() => false,
             AnswerMeaning::Open => false,
@@ -248,12 +256,14 @@ impl KnownUser {
             erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
             has_chosen_since: own.asked_at > other.asked_at,
         };
-        let ([consent, sensitive, toggle], [consent_at, sensitive_at, toggle_at]) =
-            (&mut own.answered_at, other.answered_at);
-        order.merge((&mut own.consent, consent), (other.consent, consent_at));
-        order.merge((&mut own.sensitive, sensitive), (other.sensitive, sensitive_at));
-        order.merge((&mut own.toggle, toggle), (other.toggle, toggle_at));
-        own.asked_at = own.answered_at.into_iter().fold(own.asked_at, UnixMillis::max);
+        let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
+        order.merge((&mut own.consent, &mut own_at.consent), (other.consent, other_at.consent));
+        order.merge(
+            (&mut own.sensitive, &mut own_at.sensitive),
+            (other.sensitive, other_at.sensitive),
+        );
+        order.merge((&mut own.toggle, &mut own_at.toggle), (other.toggle, other_at.toggle));
+        own.asked_at = own.asked_at.max(own.answered_at.latest());
         own.left_at = None;
     }
 

@@ -29,7 +29,7 @@ pub(crate) mod testing;
 mod tests;
 pub mod training;
 
-pub use answers::{AnswerMeaning, UserAnswer};
+pub use answers::{AnswerMeaning, AnswerTimes, UserAnswer};
 pub use commands::anonymous_events::{decode_anonymous_outcome, retry_time};
 pub use commands::builder::{CommandBuildError, CommandBuilder, CommandTime, UserErasure};
 pub use commands::checks::check_command;
@@ -52,5 +52,5 @@ pub use rows::head::RetentionLimits;
 pub use rows::outcome::{CommandOutcome, CommandRefusal};
 pub use rows::row_cipher::{NotUsersGroupError, RowCipher};
 pub use rows::schema;
-pub use rows::tally::StoredTally;
+pub use rows::tally::{StoredTally, TallyPeriod};
 pub use rows::tally::{census_to_row, label_to_cells, label_to_revenue_cells};

@@ -166,7 +166,7 @@ impl UserService {
             sensitive: record.consent.sensitive.to_string(),
             toggle: record.consent.toggle.to_string(),
             asked_ms: record.consent.asked_at.0,
-            answered_ms: record.consent.answered_at.map(|at| at.0).into(),
+            answered_ms: record.consent.answered_at.to_stored(),
             erased_ms,
             blocks: record.blocked_items.iter().map(to_instruction).collect(),
             slices: record.slices.iter().map(DomainId::to_string).collect(),

@@ -102,8 +102,8 @@ impl UserService {
     ) -> Result<MergeParty<'a>, Failure> {
         user.shard.group.require_log_version(LogVersion::MERGES)?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let (mut stated, known) =
-            (caller.facts_at_home(self.context.anonymous_service), self.users.read_known(&user)?);
+        let known = self.users.read_known(&user)?;
+        let mut stated = caller.facts_at_home(self.context.anonymous_service);
         // A token has no opt-out signal.
         stated.gpc = known.facts.as_ref().map_or(stated.gpc, |stored| stored.gpc);
         Ok(MergeParty {

@@ -8,8 +8,8 @@ mod revenue;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::report::{Tally, TallyKind};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::StoredTally;
 use bailiwick_node_users::read::{read_revenue, read_tallies};
+use bailiwick_node_users::{StoredTally, TallyPeriod};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::ListLabel;
@@ -87,14 +87,14 @@ impl EventService {
     ) -> Result<v1::Report, Failure> {
         let (mut sums, mut revenue) = (DaySums::new(terms), Vec::new());
         for day in terms.first..=terms.today {
-            sums.add_day(day, read_cells(shards, day).await?);
+            sums.add_day(day, read_cells(shards, TallyPeriod::Day(day)).await?);
             tokio::task::yield_now().await;
         }
         for shard in shards {
             revenue.extend(shard.group.scan(|rows| async move { Ok(read_revenue(&rows)?) }).await?);
         }
         sums.add_revenue(&revenue);
-        let arms = read_cells(shards, 0).await?;
+        let arms = read_cells(shards, TallyPeriod::Experiment).await?;
         let catalog = self.item_catalog.view();
         let running = catalog.named_rows().iter().filter_map(|(name, row)| {
             let experiment = row.experiment.as_ref()?;
@@ -108,11 +108,13 @@ impl EventService {
 
 async fn read_cells(
     shards: &[UserShard],
-    day: u32,
+    period: TallyPeriod,
 ) -> Result<Vec<(ListLabel, StoredTally)>, Failure> {
     let mut cells = Vec::new();
     for shard in shards {
-        cells.extend(shard.group.scan(|rows| async move { Ok(read_tallies(&rows, day)?) }).await?);
+        cells.extend(
+            shard.group.scan(|rows| async move { Ok(read_tallies(&rows, period)?) }).await?,
+        );
     }
     Ok(cells)
 }

@@ -251,7 +251,7 @@ fn put_consent(
     let before = row.as_ref().map(ConsentState::from_row).transpose();
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
     let before = before.unwrap_or_default();
-    let after = before.apply_patch(&patch, (batch.log_index(), batch.log_version()), now)?;
+    let after = before.apply_patch(&patch, batch.log_index(), batch.log_version(), now)?;
     let to_row = |state: &ConsentState| match has_times {
         true => state.to_row(),
         false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },

@@ -11,8 +11,8 @@ use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::rows::schema::UsersRowKind;
 use crate::rows::tally::{
-    ListCells, StoredTally, census_key, census_to_row, label_to_cells, label_to_revenue_cells,
-    revenue_to_row, row_to_census, row_to_revenue, tally_key,
+    ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
+    label_to_revenue_cells, revenue_to_row, row_to_census, row_to_revenue, tally_key,
 };
 
 /// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
@@ -43,10 +43,10 @@ pub(super) fn add_tally(
     };
     let ListCells { of_day, of_experiment } = label_to_cells(&label);
     if let Some(cell) = of_experiment {
-        add_to_cell(tally_key(0, &cell), bucket, experiment.into())?;
+        add_to_cell(tally_key(TallyPeriod::Experiment, &cell), bucket, experiment.into())?;
     }
     let seed = u128::from_le_bytes(salt.keyed_hash("people", &[])) as u64;
-    add_to_cell(tally_key(day, &of_day), 0, seed)
+    add_to_cell(tally_key(TallyPeriod::Day(day), &of_day), 0, seed)
 }
 
 /// Adds a purchase to the revenue of the day on which it was booked, or takes it back there.

@@ -17,6 +17,13 @@ use crate::rows::event::{EventKind, UserEvent, profile_section};
 use crate::rows::outcome::{ApplyError, CommandRefusal};
 use crate::rows::profile::ProfileBuilder;
 
+/// An undo, with the events that it means.
+#[derive(Clone, Copy)]
+pub(super) struct UndoRequest<'a> {
+    pub(super) undo: &'a UserEvent,
+    pub(super) target: &'a UndoTarget,
+}
+
 /// The events about the items that one command's undos name.
 pub(super) struct UndoableEvents<'a> {
     items: BTreeSet<&'a ItemId>,
@@ -42,10 +49,11 @@ impl<'a> UndoableEvents<'a> {
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
         writer: &mut UserWriter,
-        (undo, target): (&UserEvent, &UndoTarget),
+        request: UndoRequest<'_>,
         profile: &mut ProfileBuilder,
         blocks: &mut BlockedItemsBuilder<'_>,
     ) -> Result<Vec<UserEvent>, ApplyError> {
+        let UndoRequest { undo, target } = request;
         writer.head.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
         let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
         if is_stored == Some(false) && !undo.is_by_order {
@@ -80,14 +88,15 @@ impl<'a> UndoableEvents<'a> {
         {
             head.counted_days.remove(undo.item.as_str());
         }
-        Self::rebuild_item(batch, (undo, target, oldest), &left, profile, blocks).map(|()| undone)
+        Self::rebuild_item(batch, request, oldest, &left, profile, blocks).map(|()| undone)
     }
 
     /// Makes the profile and the blocks of the undo's item what its events that are `left` make them. What an expired
     /// event has made of them stays. `oldest` is the time of the first event that was undone.
     fn rebuild_item(
         batch: &CommandBatch<'_, '_>,
-        (undo, target, oldest): (&UserEvent, &UndoTarget, UnixMillis),
+        UndoRequest { undo, target }: UndoRequest<'_>,
+        oldest: UnixMillis,
         left: &[UserEvent],
         profile: &mut ProfileBuilder,
         blocks: &mut BlockedItemsBuilder<'_>,

@@ -5,7 +5,7 @@ use bailiwick_proto::store::LinkedEvents;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
-use super::undo::UndoableEvents;
+use super::undo::{UndoRequest, UndoableEvents};
 use super::user_writer::UserWriter;
 use crate::rows::blocks::BlockedItemsBuilder;
 use crate::rows::command_batch::CommandBatch;
@@ -84,8 +84,13 @@ pub(super) fn apply(
         outcome.accepted += 1;
         writer.note_use(event.at);
         if let Some(target) = &event.undo {
-            let undone =
-                undoable.take_back(batch, writer, (event, target), &mut profile, &mut blocks)?;
+            let undone = undoable.take_back(
+                batch,
+                writer,
+                UndoRequest { undo: event, target },
+                &mut profile,
+                &mut blocks,
+            )?;
             let is_matched = !undone.is_empty();
             let is_booked =
                 |event: &&UserEvent| event.sale.as_ref().is_some_and(|it| it.booked_day.is_some());

@@ -7,18 +7,20 @@ use super::{RowReader, UserReadError, scan_all};
 use crate::StoredTally;
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::UsersRowKind;
-use crate::rows::tally::{census_key, key_to_cell, row_to_census, row_to_revenue, tally_key};
+use crate::rows::tally::{
+    TallyPeriod, census_key, key_to_cell, row_to_census, row_to_revenue, tally_key,
+};
 
-/// Returns the cells of one day. The day 0 has those of all experiments.
+/// Returns the cells of one period.
 ///
 /// # Errors
 /// [`UserReadError`].
 pub fn read_tallies(
     reader: &RowReader,
-    day: u32,
+    period: TallyPeriod,
 ) -> Result<Vec<(ListLabel, StoredTally)>, UserReadError> {
     let mut cells = Vec::new();
-    for (key, value) in scan_all(reader, &tally_key(day, &ListLabel::default()))? {
+    for (key, value) in scan_all(reader, &tally_key(period, &ListLabel::default()))? {
         let tally = decode_row::<TallyRow>(&value)?.into();
         cells.extend(key_to_cell(UsersRowKind::Tally, &key).map(|cell| (cell, tally)));
     }

@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use super::outcome::CommandRefusal;
 use super::schema::{FORMAT, ROW_BYTES_MAX};
-use crate::{AnswerMeaning, KnownUser, UserAnswer, UserClaim};
+use crate::{AnswerMeaning, AnswerTimes, KnownUser, UserAnswer, UserClaim};
 
 /// The current choices of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,8 +29,8 @@ pub struct ConsentState {
     /// The time at which the user asked for the current choices, by the clock of the edge that received the
     /// request.
     pub asked_at: UnixMillis,
-    /// The times at which the user answered for consent, sensitive attributes and the switch; 0 for never.
-    pub answered_at: [UnixMillis; 3],
+    /// The time of each answer.
+    pub answered_at: AnswerTimes,
     /// The time at which the user moved to another domain. The rows here teach nothing since.
     pub left_at: Option<UnixMillis>,
 }
@@ -45,7 +45,7 @@ impl Default for ConsentState {
             revision: 0,
             changed_at: UnixMillis(0),
             asked_at: UnixMillis(0),
-            answered_at: [UnixMillis(0); 3],
+            answered_at: AnswerTimes::default(),
             left_at: None,
         }
     }
@@ -57,13 +57,18 @@ impl ConsentState {
         let (consent, sensitive, toggle): (Consent, SensitiveConsent, PersonalizationToggle) =
             (row.consent.parse()?, row.sensitive.parse()?, row.toggle.parse()?);
         // A row from before log version 9 has one time for all its answers.
-        let shared_time = [consent.meaning(), sensitive.meaning(), toggle.meaning()]
-            .map(|meaning| if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
+        let date =
+            |meaning| UnixMillis(if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
+        let answered_at = AnswerTimes::from_stored(&row.answered_ms).unwrap_or(AnswerTimes {
+            consent: date(consent.meaning()),
+            sensitive: date(sensitive.meaning()),
+            toggle: date(toggle.meaning()),
+        });
         Ok(Self {
             consent,
             sensitive,
             toggle,
-            answered_at: row.answered_ms[..].try_into().unwrap_or(shared_time).map(UnixMillis),
+            answered_at,
             left_at: parse_optional_time(row.left_ms),
             revision: row.revision,
             changed_at: UnixMillis(row.changed_ms),
@@ -73,7 +78,7 @@ impl ConsentState {
 
     pub(crate) fn to_row(&self) -> ConsentRow {
         ConsentRow {
-            answered_ms: self.answered_at.map(|at| at.0).into(),
+            answered_ms: self.answered_at.to_stored(),
             left_ms: self.left_at.map_or(0, |at| at.0),
             format: FORMAT,
             consent: self.consent.as_str().to_owned(),
@@ -105,7 +110,8 @@ impl ConsentState {
     pub(crate) fn apply_patch(
         &self,
         patch: &ConsentPatch,
-        (revision, version): (u64, LogVersion),
+        revision: u64,
+        version: LogVersion,
         changed_at: UnixMillis,
     ) -> Result<Self, CommandRefusal> {
         // An edge whose clock is ahead must not block later changes at other edges.
@@ -152,7 +158,7 @@ pub struct ConsentPatch {
     /// time at which the change is applied counts.
     pub asked_at: UnixMillis,
     /// The new `answered_at` and `left_at`, if the patch comes from a move or an import.
-    pub merged: Option<([UnixMillis; 3], Option<UnixMillis>)>,
+    pub merged: Option<(AnswerTimes, Option<UnixMillis>)>,
 }
 
 impl ConsentPatch {
@@ -174,9 +180,8 @@ impl ConsentPatch {
             sensitive: change.sensitive.as_deref().map(str::parse).transpose().map_err(bad)?,
             toggle: change.toggle.as_deref().map(str::parse).transpose().map_err(bad)?,
             asked_at: UnixMillis(change.asked_ms),
-            merged: <[i64; 3]>::try_from(&change.answered_ms[..])
-                .ok()
-                .map(|times| (times.map(UnixMillis), change.left_ms.and_then(parse_optional_time))),
+            merged: AnswerTimes::from_stored(&change.answered_ms)
+                .map(|times| (times, change.left_ms.and_then(parse_optional_time))),
         };
         patch.validate()
     }
@@ -187,7 +192,7 @@ impl ConsentPatch {
             sensitive: self.sensitive.map(|word| word.as_str().to_owned()),
             toggle: self.toggle.map(|word| word.as_str().to_owned()),
             asked_ms: self.asked_at.0,
-            answered_ms: self.merged.iter().flat_map(|(times, _)| times.map(|at| at.0)).collect(),
+            answered_ms: self.merged.map(|(times, _)| times.to_stored()).unwrap_or_default(),
             left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),
         }
     }

@@ -38,6 +38,25 @@ impl StoredTally {
     }
 }
 
+/// The time over which a cell counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TallyPeriod {
+    /// One day, counted from 1970.
+    Day(u32),
+    /// The whole life of an experiment.
+    Experiment,
+}
+
+impl TallyPeriod {
+    /// Returns the day in the cell's key. The cells of experiments stand under a day that no list has.
+    fn to_stored(self) -> u32 {
+        match self {
+            Self::Day(day) => day,
+            Self::Experiment => 0,
+        }
+    }
+}
+
 /// The cells in which a list counts.
 pub struct ListCells {
     /// The cell of the day.
@@ -81,8 +100,8 @@ pub(crate) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
 }
 
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.
-pub(crate) fn tally_key(day: u32, cell: &ListLabel) -> Vec<u8> {
-    UsersRowKind::Tally.day_key(day, &cell.encode_to_vec())
+pub(crate) fn tally_key(period: TallyPeriod, cell: &ListLabel) -> Vec<u8> {
+    UsersRowKind::Tally.day_key(period.to_stored(), &cell.encode_to_vec())
 }
 
 /// Returns the cell of a key, with its day.
