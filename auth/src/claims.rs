@@ -157,9 +157,10 @@ impl ClaimReader<'_> {
             Value::Array(list) => list.as_slice(),
             one => std::slice::from_ref(one),
         };
-        match self.rules.audiences.iter().any(|wanted| named.iter().any(|one| one == wanted)) {
-            true => Ok(()),
-            false => Err(TokenRefusal::Audience { expected: self.rules.audiences.join("` or `") }),
+        if self.rules.audiences.iter().any(|wanted| named.iter().any(|one| one == wanted)) {
+            Ok(())
+        } else {
+            Err(TokenRefusal::Audience { expected: self.rules.audiences.join("` or `") })
         }
     }
 

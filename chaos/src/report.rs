@@ -109,9 +109,10 @@ impl Report {
     /// Prints the report, as JSON or as a table.
     #[allow(clippy::print_stdout)] // the report goes to standard output
     pub fn print(&self, json: bool) {
-        match json {
-            true => println!("{}", serde_json::to_string(self).unwrap_or_default()),
-            false => print!("{}", self.render_table()),
+        if json {
+            println!("{}", serde_json::to_string(self).unwrap_or_default())
+        } else {
+            print!("{}", self.render_table())
         }
     }
 

@@ -99,7 +99,9 @@ impl InteractionMatrix {
     pub fn count_item_users(&self) -> Vec<u32> {
         let mut counts = vec![0; self.items];
         for &item in &self.taken {
-            counts.get_mut(item as usize).into_iter().for_each(|count| *count += 1);
+            if let Some(count) = counts.get_mut(item as usize) {
+                *count += 1;
+            }
         }
         counts
     }

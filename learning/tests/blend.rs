@@ -102,13 +102,12 @@ proptest! {
         for (item, score) in (0..).zip(scores) {
             let near = similarity.as_ref().map_or(0.0, |similarity| similarity.score(item));
             prop_assert!((0.0..=1.0).contains(&near));
-            let expected = match taken.contains(&item) {
-                true => f32::NEG_INFINITY,
-                false => {
-                    let lists = 0.4 * together.score(item) + 0.3 * filter.score(item);
+            let expected = if taken.contains(&item) {
+f32::NEG_INFINITY
+} else {
+let lists = 0.4 * together.score(item) + 0.3 * filter.score(item);
                     0.7 * near + lists + 0.2 * texts.score(item)
-                }
-            };
+};
             prop_assert!(score == expected || (score - expected).abs() < 1e-6);
         }
     }

@@ -110,9 +110,10 @@ impl QuicTransport {
             let is_proven = incoming.remote_address_validated();
             let is_crowded = self.endpoint.open_connections() >= self.unvalidated_connections_max;
             let address = incoming.remote_address().ip();
-            let answer = match is_crowded && !is_proven {
-                true => HandshakeAnswer::ProveAddress,
-                false => self.handshake_places.request(address, is_proven),
+            let answer = if is_crowded && !is_proven {
+                HandshakeAnswer::ProveAddress
+            } else {
+                self.handshake_places.request(address, is_proven)
             };
             match answer {
                 HandshakeAnswer::Begin(place) => {

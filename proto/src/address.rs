@@ -38,9 +38,10 @@ impl HostAddress {
         let labels = || host.strip_suffix('.').unwrap_or(host).split('.');
         // The system would read `10.0.1` as the address 10.0.0.1.
         let is_number = labels().all(|label| label.bytes().all(|byte| byte.is_ascii_digit()));
-        match host.len() <= NAME_BYTES_MAX && labels().all(is_label) && !is_number && port != 0 {
-            true => Ok(Self::Name(host.to_ascii_lowercase(), port)),
-            false => Err(ParseAddressError),
+        if host.len() <= NAME_BYTES_MAX && labels().all(is_label) && !is_number && port != 0 {
+            Ok(Self::Name(host.to_ascii_lowercase(), port))
+        } else {
+            Err(ParseAddressError)
         }
     }
 

@@ -100,9 +100,10 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Self::Value, E> {
-        match number.unsigned_abs() <= EXACT_WHOLE_MAX as u64 {
-            true => self.visit_f64(number as f64),
-            false => Err(E::custom("the number would lose digits; send it as a text")),
+        if number.unsigned_abs() <= EXACT_WHOLE_MAX as u64 {
+            self.visit_f64(number as f64)
+        } else {
+            Err(E::custom("the number would lose digits; send it as a text"))
         }
     }
 

@@ -60,10 +60,11 @@ checked_requests! {
     ListItemsRequest: |_| Ok(());
     RecommendBatchRequest: validate::check_batch_size;
     CreateTokenRequest: |r| validate::validate_token_request(r).map(drop);
-    MergeRequest: |r| match r.token.is_empty() {
-        true => Err(Failure::invalid_field("token", "token is missing; it is the guest's token")),
-        false => Ok(()),
-    };
+    MergeRequest: |r| if r.token.is_empty() {
+Err(Failure::invalid_field("token", "token is missing; it is the guest's token"))
+} else {
+Ok(())
+};
     GetReportRequest: |r| match r.days {
         None | Some(1..=REPORT_DAYS_MAX) => Ok(()),
         Some(_) => Err(Failure::invalid_field("days", format!("days must be 1 to {REPORT_DAYS_MAX}"))),
@@ -154,23 +155,23 @@ impl CheckedRequest for v1::StartLearningRequest {
 }
 
 fn check_model_hash(field: &str, text: &str) -> Result<(), Failure> {
-    match text.len() == 64 && text.bytes().all(|b| b.is_ascii_hexdigit()) {
-        true => Ok(()),
-        false => {
-            Err(Failure::invalid_field(field, format!("{field} must be the sha256 of a model")))
-        }
+    if text.len() == 64 && text.bytes().all(|b| b.is_ascii_hexdigit()) {
+        Ok(())
+    } else {
+        Err(Failure::invalid_field(field, format!("{field} must be the sha256 of a model")))
     }
 }
 
 impl CheckedRequest for v1::ReleaseModelRequest {
     fn check(&self) -> Result<(), Failure> {
         check_model_hash("model", &self.model)?;
-        match (1..=64).contains(&self.by.chars().count()) && !self.by.contains(char::is_control) {
-            true => Ok(()),
-            false => Err(Failure::invalid_field(
+        if (1..=64).contains(&self.by.chars().count()) && !self.by.contains(char::is_control) {
+            Ok(())
+        } else {
+            Err(Failure::invalid_field(
                 "by",
                 "by must name a team or role in one line of 1 to 64 characters",
-            )),
+            ))
         }
     }
 }

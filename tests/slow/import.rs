@@ -34,9 +34,10 @@ pub fn import(cluster: &Cluster, text: &str, args: &[&str]) -> Result<Value, Str
         .args(["--json", "--dir"])
         .arg(cluster.state_dir());
     let output = command.output().unwrap();
-    match output.status.success() {
-        true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
-        false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+    if output.status.success() {
+        Ok(serde_json::from_slice(&output.stdout).unwrap())
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 

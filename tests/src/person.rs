@@ -237,9 +237,10 @@ where
         async {
             let answer = asked.await;
             let codes = answer.decision.iter().flat_map(|decision| &decision.reason_codes);
-            match codes.into_iter().any(|code| code == "HOME_UNREACHABLE") {
-                true => Err(decision_to_line(&answer)),
-                false => Ok(answer),
+            if codes.into_iter().any(|code| code == "HOME_UNREACHABLE") {
+                Err(decision_to_line(&answer))
+            } else {
+                Ok(answer)
             }
         }
     };

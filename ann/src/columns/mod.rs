@@ -144,7 +144,9 @@ impl ColumnStore {
         let mut rows = vec![Attributes::new(); self.slots];
         for (name, column) in self.iter() {
             self.for_each_value(column, &mut |slot, value| {
-                rows.get_mut(slot as usize).into_iter().for_each(|row| value.add_to(name, row));
+                if let Some(row) = rows.get_mut(slot as usize) {
+                    value.add_to(name, row);
+                }
             })?;
         }
         Ok(rows)

@@ -103,7 +103,9 @@ pub(crate) fn encode(slots: usize, ordered: &[(i64, u32)]) -> Vec<u8> {
     let mut bytes = ABSENT.to_le_bytes().repeat(slots);
     let numbers = bytes.as_chunks_mut().0;
     for &(number, slot) in ordered {
-        numbers.get_mut(slot as usize).into_iter().for_each(|n| *n = number.to_le_bytes());
+        if let Some(n) = numbers.get_mut(slot as usize) {
+            *n = number.to_le_bytes();
+        }
     }
     bytes.extend(ordered.iter().flat_map(|(_, slot)| slot.to_le_bytes()));
     bytes

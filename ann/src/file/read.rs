@@ -172,9 +172,10 @@ impl IndexFile {
         self.check_space(space)?;
         let frozen = self.load_frozen_index()?;
         frozen.check(space)?;
-        let frozen = match frozen.has_precision(options.vector_precision) {
-            true => frozen,
-            false => frozen.with_precision(space, options.vector_precision)?,
+        let frozen = if frozen.has_precision(options.vector_precision) {
+            frozen
+        } else {
+            frozen.with_precision(space, options.vector_precision)?
         };
         self.load_index(frozen, options)
     }
@@ -225,9 +226,10 @@ impl IndexFile {
         let adjacency =
             NeighborGraph::from_bytes(self.section_table(SectionKind::Links)?, stride, nodes);
         let adjacency = adjacency.ok_or_else(|| file_error("a link leads to no node"))?;
-        let vectors = match header.rounded {
-            true => VectorStorage::Residuals(self.section_table(SectionKind::Vectors)?),
-            false => VectorStorage::Exact(self.section_table(SectionKind::Vectors)?),
+        let vectors = if header.rounded {
+            VectorStorage::Residuals(self.section_table(SectionKind::Vectors)?)
+        } else {
+            VectorStorage::Exact(self.section_table(SectionKind::Vectors)?)
         };
         if !vectors.has_shape(nodes, space.dimensions) {
             return Err(file_error("its vectors do not match its nodes"));

@@ -194,7 +194,9 @@ impl FrozenIndex {
     ) -> Vec<Vec<u32>> {
         let mut number = vec![None; self.node_count()];
         for (&old, new) in kept.iter().zip(0u32..) {
-            number.get_mut(old as usize).into_iter().for_each(|n| *n = Some(new));
+            if let Some(n) = number.get_mut(old as usize) {
+                *n = Some(new);
+            }
         }
         let new = |old: &u32| number.get(*old as usize).copied().flatten();
         let own = |&(old, node): &(u32, u32)| {

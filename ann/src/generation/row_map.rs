@@ -68,10 +68,8 @@ impl RowMap {
         if !agree || !(one_to_one || several()) {
             return None;
         }
-        let slot_by_row = match dense {
-            true => SlotByRow::Dense(slots_by_row),
-            false => SlotByRow::from_sparse_rows(&rows),
-        };
+        let slot_by_row =
+            if dense { SlotByRow::Dense(slots_by_row) } else { SlotByRow::from_sparse_rows(&rows) };
         slot_by_row.has_exactly_rows(&rows).then(|| Self {
             first_slots: (!one_to_one).then_some(bounds),
             rows,
@@ -165,7 +163,9 @@ impl SlotByRow {
         let mut table = HugePageBuf::zeros(length)?;
         table.fill(NONE);
         for (&row, slot) in rows.iter().zip(0..) {
-            table.get_mut(row as usize).into_iter().for_each(|entry| *entry = slot);
+            if let Some(entry) = table.get_mut(row as usize) {
+                *entry = slot;
+            }
         }
         Ok(Self::Dense(table.into()))
     }

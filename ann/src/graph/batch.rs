@@ -122,7 +122,9 @@ impl<P: Fn(u32) -> bool, D: FnMut(usize, &SearchScratch, SearchStats)>
                 }
             }
             (Some(at), None) => {
-                searches.get_mut(at).into_iter().for_each(|s| batch.score_nodes(s, &[]))
+                if let Some(s) = searches.get_mut(at) {
+                    batch.score_nodes(s, &[]);
+                }
             }
             (None, Some(at)) => {
                 let wanted =

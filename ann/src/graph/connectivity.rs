@@ -54,7 +54,9 @@ fn find_reachable(graph: &QuantizedGraph, lists: &[Vec<u32>]) -> Vec<bool> {
 fn count_incoming_links(lists: &[Vec<u32>]) -> Vec<u32> {
     let mut counts = vec![0; lists.len()];
     for &link in lists.iter().flatten() {
-        counts.get_mut(link as usize).into_iter().for_each(|count| *count += 1);
+        if let Some(count) = counts.get_mut(link as usize) {
+            *count += 1;
+        }
     }
     counts
 }
@@ -75,10 +77,14 @@ fn link_from_nearest(
             let spare = list.iter().rposition(|&link| count(incoming, link) > 1);
             let Some(spare) = spare else { continue };
             let dropped = list.remove(spare);
-            incoming.get_mut(dropped as usize).into_iter().for_each(|count| *count -= 1);
+            if let Some(count) = incoming.get_mut(dropped as usize) {
+                *count -= 1;
+            }
         }
         list.push(node);
-        incoming.get_mut(node as usize).into_iter().for_each(|count| *count += 1);
+        if let Some(count) = incoming.get_mut(node as usize) {
+            *count += 1;
+        }
         return;
     }
 }

@@ -27,7 +27,9 @@ fn append_unplaced(node: u32, placed: &mut [bool], order: &mut Vec<u32>) {
 pub(crate) fn renumber_links(lists: &[Vec<u32>], order: &[u32]) -> Vec<Vec<u32>> {
     let mut new = vec![0u32; lists.len()];
     for (&old, number) in order.iter().zip(0..) {
-        new.get_mut(old as usize).into_iter().for_each(|slot| *slot = number);
+        if let Some(slot) = new.get_mut(old as usize) {
+            *slot = number;
+        }
     }
     let renamed =
         |list: &Vec<u32>| list.iter().filter_map(|&l| new.get(l as usize)).copied().collect();

@@ -91,7 +91,9 @@ impl ColumnBuilders {
     }
 
     fn push_value(&mut self, column: &str, slot: u32, value: ColumnValue<'_>) {
-        self.columns.get_mut(column).into_iter().for_each(|column| column.push_value(slot, value));
+        if let Some(column) = self.columns.get_mut(column) {
+            column.push_value(slot, value);
+        }
     }
 
     /// Adds all values of existing columns. `moved` gives the new number of a slot, if it has one.

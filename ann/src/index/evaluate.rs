@@ -153,7 +153,9 @@ fn sort_into_bitmap(slots: impl Iterator<Item = u32>) -> RoaringBitmap {
 fn mark_into_bitmap(slots: impl Iterator<Item = u32>, count: usize) -> RoaringBitmap {
     let mut bits = vec![0_u8; count.div_ceil(8)];
     for slot in slots {
-        bits.get_mut((slot >> 3) as usize).into_iter().for_each(|bits| *bits |= 1 << (slot & 7));
+        if let Some(bits) = bits.get_mut((slot >> 3) as usize) {
+            *bits |= 1 << (slot & 7);
+        }
     }
     RoaringBitmap::from_lsb0_bytes(0, &bits)
 }

@@ -62,7 +62,9 @@ impl PreparedFilter {
         let mut nodes = vec![0_u64; generation.frozen.node_count().div_ceil(64)];
         for slot in rows.iter().filter_map(|row| row_map.slot_of_row(row)) {
             let node = row_map.node_of_slot(slot);
-            nodes.get_mut((node >> 6) as usize).into_iter().for_each(|w| *w |= 1 << (node & 63));
+            if let Some(w) = nodes.get_mut((node >> 6) as usize) {
+                *w |= 1 << (node & 63);
+            }
         }
         let count = nodes.iter().map(|w| w.count_ones() as usize).sum();
         let few = count * LISTED_SHARE <= generation.frozen.node_count();

@@ -109,7 +109,9 @@ fn tombstone_mismatches(
     let length = input.rows.iter().max().map_or(0, |&row| row as usize + 1);
     let mut at = vec![NONE; length];
     for (&row, place) in input.rows.iter().zip(0u32..) {
-        at.get_mut(row as usize).into_iter().for_each(|entry| *entry = place);
+        if let Some(entry) = at.get_mut(row as usize) {
+            *entry = place;
+        }
     }
     let mut kept = vec![false; input.rows.len()];
     let (row_map, mut buffer) = (&generation.frozen.row_map, Vec::new());

@@ -99,10 +99,8 @@ impl<T: Plain> AlignedTable<T> {
             return None;
         }
         // An empty table may start anywhere.
-        let start = match bytes.is_empty() {
-            true => NonNull::dangling(),
-            false => NonNull::from(bytes).cast::<T>(),
-        };
+        let start =
+            if bytes.is_empty() { NonNull::dangling() } else { NonNull::from(bytes).cast::<T>() };
         let backing = Backing::Shared(Arc::clone(file));
         Some(Self { start, len: bytes.len() / size_of::<T>(), backing })
     }

@@ -131,13 +131,12 @@ impl Quantizer {
         let parts = params.parts as usize;
         let by_distance = order == ScoreOrder::Distance;
         let correction = NormCorrection { parts, weight: params.weight, middle: params.middle };
-        let fits_order = match by_distance {
-            true => {
-                (1..=NORM_PARTS_MAX).contains(&parts)
-                    && positive(correction.weight)
-                    && correction.middle.is_finite()
-            }
-            false => parts == 0,
+        let fits_order = if by_distance {
+            (1..=NORM_PARTS_MAX).contains(&parts)
+                && positive(correction.weight)
+                && correction.middle.is_finite()
+        } else {
+            parts == 0
         };
         let good = fits_order
             && positive(params.scale)

@@ -78,8 +78,9 @@ fn pin_to_cores(processes: &[String]) -> String {
     for pid in processes {
         let _ = Command::new("chrt").args(["--all-tasks", "--batch", "--pid", "0", pid]).output();
     }
-    match processes.iter().all(|pid| moved("0", pid)) && moved("1", &own) {
-        true => "the cluster has one core, the load generator another".to_owned(),
-        false => "the load generator and the cluster share their cores".to_owned(),
+    if processes.iter().all(|pid| moved("0", pid)) && moved("1", &own) {
+        "the cluster has one core, the load generator another".to_owned()
+    } else {
+        "the load generator and the cluster share their cores".to_owned()
     }
 }

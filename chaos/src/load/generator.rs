@@ -35,9 +35,10 @@ pub(super) struct LoadResult {
 pub(super) fn raise_priority() -> String {
     let own = std::process::id().to_string();
     let args = ["--all-tasks", "--reset-on-fork", "--fifo", "--pid", "1", &own];
-    match Command::new("chrt").args(args).output().is_ok_and(|output| output.status.success()) {
-        true => "the load generator has real-time priority".to_owned(),
-        false => "the load generator may be late: real-time priority needs root".to_owned(),
+    if Command::new("chrt").args(args).output().is_ok_and(|output| output.status.success()) {
+        "the load generator has real-time priority".to_owned()
+    } else {
+        "the load generator may be late: real-time priority needs root".to_owned()
     }
 }
 

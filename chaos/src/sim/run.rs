@@ -84,10 +84,7 @@ pub fn run(scenario: Scenario, seed: u64) -> Result<(SimOutcome, String), SimErr
 /// Creates a scratch folder, in memory if `/dev/shm` exists.
 fn create_scratch_dir() -> std::io::Result<tempfile::TempDir> {
     let memory = Path::new("/dev/shm");
-    match memory.is_dir() {
-        true => tempfile::tempdir_in(memory),
-        false => tempfile::tempdir(),
-    }
+    if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }
 }
 
 async fn run_simulation(

@@ -51,9 +51,10 @@ pub async fn run(args: &BenchArgs, mut say: impl FnMut(&str)) -> Result<BenchRep
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub async fn run_and_report(args: BenchArgs) -> Result<(), BenchError> {
     let report = run(&args, |line| eprintln!("{line}")).await?;
-    let text = match args.json {
-        true => serde_json::to_string(&report).unwrap_or_default(),
-        false => report.to_string(),
+    let text = if args.json {
+        serde_json::to_string(&report).unwrap_or_default()
+    } else {
+        report.to_string()
     };
     println!("{text}");
     Ok(())

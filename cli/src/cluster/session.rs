@@ -141,9 +141,10 @@ impl OperatorSession {
         }
         let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
         let survey = choose_survey(asked).await.map_err(|last| {
-            let mend = match last.to_string().contains("certificate expired") {
-                true => "follow `All certificates have ended` in the runbook",
-                false => "check that one runs, or name it with --node",
+            let mend = if last.to_string().contains("certificate expired") {
+                "follow `All certificates have ended` in the runbook"
+            } else {
+                "check that one runs, or name it with --node"
             };
             OperationError::refused(format!(
                 "no node of {} answers ({last}): {mend}",
@@ -271,12 +272,13 @@ impl OperatorSession {
             Some(format!("{} at {error}", node.name))
         });
         let failed = Vec::from_iter(futures::future::join_all(orders).await.into_iter().flatten());
-        match failed.is_empty() {
-            true => Ok(()),
-            false => Err(OperationError::refused(format!(
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(OperationError::refused(format!(
                 "mend these nodes, and run the command again:\n  {}",
                 failed.join("\n  ")
-            ))),
+            )))
         }
     }
 

@@ -209,12 +209,13 @@ impl OperatorSession {
                 survey.source
             ));
         }
-        match is_json {
-            true => print_line(serde_json::json!(survey.status)),
+        if is_json {
+            print_line(serde_json::json!(survey.status))
+        } else {
             // Nodes of other domains have written some of the texts.
-            false => describe_cluster(&survey.status, &faults)
+            describe_cluster(&survey.status, &faults)
                 .iter()
-                .for_each(|line| print_line(reveal_controls(line))),
+                .for_each(|line| print_line(reveal_controls(line)))
         }
         match faults.len() {
             0 => Ok(()),

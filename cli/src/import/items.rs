@@ -42,13 +42,12 @@ impl BatchSink for ItemSink {
 
     async fn send_batch(&mut self, rows: Vec<(u64, Self::Row)>) -> Result<(), ImportError> {
         let patches = rows.iter().map(|(_, patch)| patch);
-        let answer: v1::PutItemsResponse = match self.replaces {
-            true => {
-                self.router
-                    .send_lines(Method::PUT, ITEMS_PATH, patches.cloned().map(v1::Item::from))
-                    .await?
-            }
-            false => self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?,
+        let answer: v1::PutItemsResponse = if self.replaces {
+            self.router
+                .send_lines(Method::PUT, ITEMS_PATH, patches.cloned().map(v1::Item::from))
+                .await?
+        } else {
+            self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?
         };
         self.upserted += u64::from(answer.upserted);
         for (report, errors) in

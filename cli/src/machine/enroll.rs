@@ -41,13 +41,14 @@ pub(super) fn check_validity(invited: &TlsCredentials) -> Result<(), OperationEr
         return Ok(());
     };
     let (end, shown) = (format_time(own.not_after), format_time(now));
-    Err(OperationError::refused(match now > own.not_after {
-        true => format!(
+    Err(OperationError::refused(if now > own.not_after {
+        format!(
             "the invitation ended at {end}, and this machine's clock says {shown}: make a new one with `bailiwick cluster invite`"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "this machine's clock says {shown}, long before the invitation was made: set the clock"
-        ),
+        )
     }))
 }
 

@@ -207,11 +207,10 @@ impl Joiner {
                 tracing::warn!("{problem}; or join with --host");
             }
         }
-        let known = match trust.is_dir() {
-            true => TrustBundle::load(&trust)?,
-            false => {
-                TrustBundle { cluster: self.identity.cluster.clone(), domains: Default::default() }
-            }
+        let known = if trust.is_dir() {
+            TrustBundle::load(&trust)?
+        } else {
+            TrustBundle { cluster: self.identity.cluster.clone(), domains: Default::default() }
         };
         Ok(known.with_entries(self.invitation.domain.as_slice())?)
     }

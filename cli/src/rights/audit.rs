@@ -93,9 +93,10 @@ impl PeriodArgs {
             domains.push(self.audit_domain(&client, check).await?);
         }
         let ok = domains.iter().all(|audit| audit.ok);
-        match self.staff.json {
-            true => write_json(out, json!({"ok": ok, "domains": domains}))?,
-            false => domains.iter().try_for_each(|audit| write_log_audit(out, audit, check))?,
+        if self.staff.json {
+            write_json(out, json!({"ok": ok, "domains": domains}))?
+        } else {
+            domains.iter().try_for_each(|audit| write_log_audit(out, audit, check))?
         }
         ok.then_some(()).ok_or_else(|| RightsError::Failed("the decision log is not proven".into()))
     }
@@ -118,9 +119,10 @@ impl PeriodArgs {
             // Another domain has counted the lists that it served to these residents.
             domains.retain(|report| !report.residents.is_empty() || !report.variants.is_empty());
         }
-        match self.staff.json {
-            true => Ok(write_json(out, json!({"domains": domains}))?),
-            false => Ok(writeln!(out, "{}", render_audit_file(&domains))?),
+        if self.staff.json {
+            Ok(write_json(out, json!({"domains": domains}))?)
+        } else {
+            Ok(writeln!(out, "{}", render_audit_file(&domains))?)
         }
     }
 }

@@ -268,9 +268,10 @@ pub(super) async fn run_audit(
     audit.ask_domains(true, false).await?;
     let mut verdict = audit.verdict;
     verdict.ok = verdict.problems.is_empty() && (is_self_test || verdict.hits.is_empty());
-    match staff.json {
-        true => write_json(out, json!(verdict))?,
-        false => write_verdict(out, &verdict, is_self_test)?,
+    if staff.json {
+        write_json(out, json!(verdict))?
+    } else {
+        write_verdict(out, &verdict, is_self_test)?
     }
     verdict.ok.then_some(()).ok_or_else(|| RightsError::Failed("residency is not proven".into()))
 }

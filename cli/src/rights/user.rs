@@ -89,9 +89,10 @@ impl UserCommand {
         let summary: v1::UserSummary = parse_response(&raw)?;
         if let Self::Certificate(_) = self {
             let is_erased = summary.erasure.as_ref().is_some_and(|it| it.found != Some(false));
-            return match is_erased {
-                true => Ok(writeln!(out, "{}", render_certificate(&request, &summary))?),
-                false => Err(RightsError::Failed("no data of this person were erased".into())),
+            return if is_erased {
+                Ok(writeln!(out, "{}", render_certificate(&request, &summary))?)
+            } else {
+                Err(RightsError::Failed("no data of this person were erased".into()))
             };
         }
         writeln!(out, "{}", describe_user(&summary).join("\n"))?;

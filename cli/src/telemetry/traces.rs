@@ -75,9 +75,10 @@ pub(super) fn create_provider() -> Result<Option<SdkTracerProvider>, Box<dyn Err
         BlockingClient(reqwest::blocking::Client::builder().timeout(EXPORT_TIMEOUT).build()?);
     let exporter =
         opentelemetry_otlp::SpanExporter::builder().with_http().with_http_client(client).build()?;
-    let resource = match is_set("OTEL_SERVICE_NAME") {
-        true => Resource::builder(),
-        false => Resource::builder().with_service_name("bailiwick"),
+    let resource = if is_set("OTEL_SERVICE_NAME") {
+        Resource::builder()
+    } else {
+        Resource::builder().with_service_name("bailiwick")
     };
     let provider = SdkTracerProvider::builder().with_resource(resource.build());
     Ok(Some(provider.with_batch_exporter(AllowListExporter(exporter)).build()))

@@ -26,12 +26,10 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
     let (lawful, sensitive_reason) = grant_signals(&terms, is_basis_met, facts);
     let storable_signals = lawful.difference(law.suspended_signals());
     let has_stored_signal = !storable_signals.intersection(SignalSet::STORED).is_empty();
-    let ((profile_read, read_reason), (linked_placement, store_reason)) = match has_stored_signal {
-        true => (
-            choose_profile_read(law, facts.home_status),
-            place_linked_event(law, facts.home_status),
-        ),
-        false => ((ProfileRead::Nowhere, None), (EventPlacement::None, None)),
+    let ((profile_read, read_reason), (linked_placement, store_reason)) = if has_stored_signal {
+        (choose_profile_read(law, facts.home_status), place_linked_event(law, facts.home_status))
+    } else {
+        ((ProfileRead::Nowhere, None), (EventPlacement::None, None))
     };
     let granted_signals = match profile_read {
         ProfileRead::Nowhere => storable_signals.difference(SignalSet::STORED),

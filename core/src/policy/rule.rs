@@ -86,9 +86,12 @@ impl HourRange {
     /// Returns whether the hour is inside. An unknown hour is.
     #[must_use]
     pub fn contains(self, hour: LocalHour) -> bool {
-        hour.get().is_none_or(|hour| match self.from < self.before {
-            true => self.from <= hour && hour < self.before,
-            false => self.from <= hour || hour < self.before,
+        hour.get().is_none_or(|hour| {
+            if self.from < self.before {
+                self.from <= hour && hour < self.before
+            } else {
+                self.from <= hour || hour < self.before
+            }
         })
     }
 }
@@ -114,9 +117,10 @@ impl SignalCap {
 
     /// Returns the first cap that allows nothing beyond `signals`.
     pub(crate) fn from_signals(signals: SignalSet) -> Self {
-        match signals == SignalSet::all() {
-            true => Self::All,
-            false => Self::Variant(AlgorithmVariant::from_granted_signals(signals)),
+        if signals == SignalSet::all() {
+            Self::All
+        } else {
+            Self::Variant(AlgorithmVariant::from_granted_signals(signals))
         }
     }
 }

@@ -133,7 +133,9 @@ impl BlendTrial {
 }
 
 fn with_weight(mut blend: Blend, part: BlendPart, weight: f32) -> Blend {
-    blend.weights.get_mut(part as usize).into_iter().for_each(|own| *own = weight);
+    if let Some(own) = blend.weights.get_mut(part as usize) {
+        *own = weight;
+    }
     blend
 }
 

@@ -141,10 +141,7 @@ impl<'a> RemainingQuotas<'a> {
     /// - 0: no quota changes.
     pub(super) fn quota_gain(&self, catalog: &dyn ItemLookup, row: RowId) -> u8 {
         let after = self.after_adding(catalog, row);
-        match after.required_items() < self.required_items() {
-            true => 2,
-            false => u8::from(after != *self),
-        }
+        if after.required_items() < self.required_items() { 2 } else { u8::from(after != *self) }
     }
 }
 

@@ -296,9 +296,10 @@ fn build_result(
             &mut rows,
         );
     }
-    result.unmet_constraints = match result.explored_rows.is_empty() && pinned.is_empty() {
-        true => slate.unmet_constraints,
-        false => request.constraints.find_unmet(*catalog, &rows),
+    result.unmet_constraints = if result.explored_rows.is_empty() && pinned.is_empty() {
+        slate.unmet_constraints
+    } else {
+        request.constraints.find_unmet(*catalog, &rows)
     };
     let by_chance: BTreeSet<RowId> = result.explored_rows.iter().map(|item| item.row).collect();
     for row in rows {
@@ -360,9 +361,10 @@ impl RankingContext<'_> {
         let (row, score) = (candidate.row, self.scorer.score(&candidate));
         let explain = |source_score: SourceScore| {
             let share = self.scorer.contribution(row, &source_score);
-            match ScoredItem::is_reason(share, score) {
-                true => (add_explanation_item(&self.sources, row, source_score), share),
-                false => (source_score, share),
+            if ScoredItem::is_reason(share, score) {
+                (add_explanation_item(&self.sources, row, source_score), share)
+            } else {
+                (source_score, share)
             }
         };
         let mut contributions: Vec<_> = candidate.source_scores.into_iter().map(explain).collect();

@@ -144,9 +144,10 @@ impl DatasetBuilder {
         };
         self.upsert_item(&item, title.as_deref().unwrap_or_default());
         // The line makes the id unique, since a user may do the same thing to the same item twice.
-        let id = match std::mem::replace(&mut self.last_line, line) == line {
-            true => format!("line-{line}-{}", self.dataset.events.len()),
-            false => format!("line-{line}"),
+        let id = if std::mem::replace(&mut self.last_line, line) == line {
+            format!("line-{line}-{}", self.dataset.events.len())
+        } else {
+            format!("line-{line}")
         };
         self.dataset.events.push((
             user,

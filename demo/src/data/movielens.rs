@@ -120,10 +120,11 @@ fn read_films(table: TableReader, dataset: &mut Dataset) -> Result<(), DataError
     let genre_flags: Vec<(&str, ColumnRef)> = (U_ITEM_COLUMNS.iter().skip(U_ITEM_GENRES_FROM))
         .filter_map(|genre| Some((*genre, table.find_column(genre)?)))
         .collect();
-    let (genres, ranks) = match genre_flags.is_empty() {
-        true => (Some(table.require_column("genres")?), read_editorial_ranks()?),
+    let (genres, ranks) = if genre_flags.is_empty() {
+        (Some(table.require_column("genres")?), read_editorial_ranks()?)
+    } else {
         // The 100K version numbers its films differently, so the ranks are of other films.
-        false => (None, BTreeMap::new()),
+        (None, BTreeMap::new())
     };
     let Dataset { items, read_notes, .. } = dataset;
     table.read_rows(read_notes, |row| {

@@ -119,9 +119,12 @@ impl DatasetSummary {
 
     /// Names all data sets that the cluster holds.
     pub(super) fn list_names(&self) -> String {
-        let name = |loaded: &LoadedDataset| match loaded.is_complete {
-            true => loaded.name.clone(),
-            false => format!("a part of {}", loaded.name),
+        let name = |loaded: &LoadedDataset| {
+            if loaded.is_complete {
+                loaded.name.clone()
+            } else {
+                format!("a part of {}", loaded.name)
+            }
         };
         self.loaded.iter().map(name).collect::<Vec<_>>().join(", ")
     }

@@ -147,9 +147,10 @@ async fn prepare_and_announce(
     progress.finish_and_clear();
     shop.open_doors();
     // Routers in network namespaces have no console.
-    let console = match args.places.is_empty() {
-        true => staff::fetch_console_link(StaffMember::default(), layout).await.ok(),
-        false => None,
+    let console = if args.places.is_empty() {
+        staff::fetch_console_link(StaffMember::default(), layout).await.ok()
+    } else {
+        None
     };
     banner::print_banner(layout, plan, &tokens, console.as_deref(), began.elapsed())?;
     if let Some(notice) = notice {

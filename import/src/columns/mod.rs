@@ -186,13 +186,14 @@ impl ColumnMap {
         role: ColumnRole,
         advice: &'static str,
     ) -> Result<(), ReadError> {
-        match self.has_role(role) {
-            true => Ok(()),
-            false => Err(ReadError::MissingColumn {
+        if self.has_role(role) {
+            Ok(())
+        } else {
+            Err(ReadError::MissingColumn {
                 role: role.as_str(),
                 found: table.list_columns(),
                 advice,
-            }),
+            })
         }
     }
 

@@ -29,9 +29,8 @@ pub(super) fn guess_header(
     let count_alike = |cells: &StringRecord| {
         rows.iter().filter(|(_, other)| other.len() == cells.len() && cells.len() > 1).count()
     };
-    let count_known = |cells: &StringRecord| match options.has_no_header {
-        true => 0,
-        false => count_known_names(cells, content, &options.columns),
+    let count_known = |cells: &StringRecord| {
+        if options.has_no_header { 0 } else { count_known_names(cells, content, &options.columns) }
     };
     let by_names =
         rows.iter().map(|row| (count_known(&row.1), row)).filter(|(known, _)| *known >= 2);

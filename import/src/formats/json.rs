@@ -62,9 +62,10 @@ impl JsonRecords {
         content: FileContent,
     ) -> Result<Self, ReadError> {
         let first_line = head.first().map_or(1, |line| line.number);
-        let layout = match has_object_lines(head) {
-            true => JsonLayout::Lines,
-            false => find_layout(&mut input.read_text(first_line)?, content)?,
+        let layout = if has_object_lines(head) {
+            JsonLayout::Lines
+        } else {
+            find_layout(&mut input.read_text(first_line)?, content)?
         };
         Ok(Self { input, first_line, layout })
     }

@@ -150,14 +150,12 @@ impl ItemLayout {
             .split_once(':')
             .map(|(scheme, _)| scheme.to_lowercase());
         Some(
-            match scheme.is_none_or(|scheme| has_word("http https", &scheme))
+            if scheme.is_none_or(|scheme| has_word("http https", &scheme))
                 && !address.contains(char::is_control)
             {
-                true => Ok(address.to_owned()),
-                false => Err(format!(
-                    "the {} is no address that begins with http or https",
-                    role.as_str()
-                )),
+                Ok(address.to_owned())
+            } else {
+                Err(format!("the {} is no address that begins with http or https", role.as_str()))
             },
         )
     }
@@ -199,9 +197,10 @@ impl ItemLayout {
             let Some(name) = name.strip_prefix(ATTRIBUTE_PREFIX).filter(|_| !is_offer()) else {
                 continue;
             };
-            let value = match cell.contains(LIST_SEPARATOR) {
-                true => ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect()),
-                false => ItemValue::Text(cell.to_owned()),
+            let value = if cell.contains(LIST_SEPARATOR) {
+                ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect())
+            } else {
+                ItemValue::Text(cell.to_owned())
             };
             attributes.insert(name.to_owned(), Some(value));
         }

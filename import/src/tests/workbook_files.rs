@@ -126,10 +126,11 @@ pub(super) fn write_ods(sheets: &[(&str, &str)]) -> Vec<u8> {
 
 /// Writes a row of an ods file. `|` parts its cells. A cell is a text, or attributes if it has a `=`.
 pub(super) fn write_ods_row(repeats: u32, cells: &str) -> String {
-    let cells = cells.split('|').map(|cell| match cell.contains('=') {
-        true => format!("<table:table-cell {cell}/>"),
-        false => format!("<table:table-cell office:value-type='string'><text:p>{cell}</text:p></table:table-cell>"),
-    });
+    let cells = cells.split('|').map(|cell| if cell.contains('=') {
+format!("<table:table-cell {cell}/>")
+} else {
+format!("<table:table-cell office:value-type='string'><text:p>{cell}</text:p></table:table-cell>")
+});
     format!(
         "<table:table-row table:number-rows-repeated='{repeats}'>{}</table:table-row>",
         cells.collect::<String>()

@@ -28,9 +28,10 @@ const TITLE_BYTES_MAX: usize = 1024;
 
 /// Returns the letters and digits of a text, in lower case and without accents.
 pub(crate) fn fold_text(text: &str) -> String {
-    let strip_accent = |c: char| match c.is_ascii() {
-        true => c,
-        false => {
+    let strip_accent = |c: char| {
+        if c.is_ascii() {
+            c
+        } else {
             ACCENTS.iter().find(|(accented, _)| accented.contains(c)).map_or(c, |(_, plain)| *plain)
         }
     };

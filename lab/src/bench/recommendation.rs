@@ -151,9 +151,10 @@ pub fn run(
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub fn run_and_report(args: &RecommendationArgs) -> Result<(), BenchError> {
     let report = run(args, &mut |step| eprintln!("{step}"))?;
-    let text = match args.json {
-        true => serde_json::to_string(&report).unwrap_or_default(),
-        false => report.to_string(),
+    let text = if args.json {
+        serde_json::to_string(&report).unwrap_or_default()
+    } else {
+        report.to_string()
     };
     println!("{text}");
     Ok(())

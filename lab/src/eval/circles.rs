@@ -25,9 +25,10 @@ pub(super) fn name_circle(circle: &[usize]) -> String {
 pub(super) fn plan_circles(args: &EvalArgs) -> Result<Vec<Vec<usize>>, EvalError> {
     let count = args.domain_count();
     let Some(named) = &args.circles else {
-        return Ok(match count == usize::from(DOMAINS_DEFAULT) {
-            true => DEV_CIRCLES.map(<[usize]>::to_vec).to_vec(),
-            false => vec![(0..count).collect()],
+        return Ok(if count == usize::from(DOMAINS_DEFAULT) {
+            DEV_CIRCLES.map(<[usize]>::to_vec).to_vec()
+        } else {
+            vec![(0..count).collect()]
         });
     };
     let ids: Vec<DomainId> = (0..count).filter_map(|at| name_domain(at).parse().ok()).collect();

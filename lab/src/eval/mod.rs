@@ -64,9 +64,10 @@ pub fn run(args: &EvalArgs, mut say: impl FnMut(&str)) -> Result<EvalReport, Eva
     if evaluator.users().is_empty() {
         return Err(EvalError::NoTestItems);
     }
-    let report = match args.is_in_process() {
-        true => evaluate_in_process(args, &split, &evaluator, &mut say)?,
-        false => evaluate_cluster(args, &split, &evaluator, &mut say)?,
+    let report = if args.is_in_process() {
+        evaluate_in_process(args, &split, &evaluator, &mut say)?
+    } else {
+        evaluate_cluster(args, &split, &evaluator, &mut say)?
     };
     let circles = circles.iter().map(|circle| circles::name_circle(circle)).collect();
     Ok(EvalReport { circles, ..report })

@@ -59,7 +59,9 @@ pub(super) fn count_users(
 ) -> Vec<u32> {
     let mut counts = vec![0_u32; items];
     for &item in histories.iter().flat_map(|history| history.items) {
-        counts.get_mut(item as usize).into_iter().for_each(|count| *count += 1);
+        if let Some(count) = counts.get_mut(item as usize) {
+            *count += 1;
+        }
     }
     counts.iter_mut().filter(|count| **count < users_min).for_each(|count| *count = 0);
     counts

@@ -73,9 +73,10 @@ impl DomainLists {
     /// items, so their number also proves the support of each.
     #[must_use]
     pub fn pair_users_min(&self, wanted: SupportFloor) -> u32 {
-        match wanted.item_min > self.floor.item_min {
-            true => wanted.pair_min.max(wanted.item_min),
-            false => wanted.pair_min,
+        if wanted.item_min > self.floor.item_min {
+            wanted.pair_min.max(wanted.item_min)
+        } else {
+            wanted.pair_min
         }
     }
 

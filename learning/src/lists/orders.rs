@@ -50,7 +50,9 @@ impl OrderCounts {
         let (mut buyers, mut linked) = (vec![0; self.item_users.len()], BTreeMap::new());
         for purchases in users {
             for item in BTreeSet::from_iter(purchases.iter().map(|(_, item)| *item)) {
-                buyers.get_mut(item as usize).into_iter().for_each(|count| *count += 1);
+                if let Some(count) = buyers.get_mut(item as usize) {
+                    *count += 1;
+                }
             }
             list_pairs(&purchases)
                 .into_iter()
@@ -89,10 +91,9 @@ impl OrderCounts {
                 // Repeated orders count, but one buyer's can't outweigh many buyers.
                 let weight = (orders as f32 * users as f32).sqrt()
                     / (self.users_of(item).max(users) as f32).powf(ITEM_EXPONENT);
-                lists
-                    .get_mut(from as usize)
-                    .into_iter()
-                    .for_each(|list| list.push(Neighbor { item, weight, users }));
+                if let Some(list) = lists.get_mut(from as usize) {
+                    list.push(Neighbor { item, weight, users });
+                }
             }
         }
         ItemNeighbors::from_lists(lists, LENGTH_MAX)

@@ -64,7 +64,9 @@ pub(super) fn build_lists(
     let mut places: Vec<Vec<(u32, u32)>> = vec![Vec::new(); user_counts.len()];
     for (user, steps) in (0..).zip(&users) {
         for (place, step) in (0..).zip(steps) {
-            places.get_mut(step.item as usize).into_iter().for_each(|all| all.push((user, place)));
+            if let Some(all) = places.get_mut(step.item as usize) {
+                all.push((user, place));
+            }
         }
     }
     let by_distance: Vec<_> = (0..=NEXT.steps_max)
@@ -95,9 +97,10 @@ pub(super) fn build_lists(
 
 impl RuleOptions {
     fn weigh_distance(&self, steps: usize) -> f32 {
-        match (1..=self.steps_max).contains(&steps) {
-            true => (steps as f32).powf(-self.step_exponent),
-            false => 0.0,
+        if (1..=self.steps_max).contains(&steps) {
+            (steps as f32).powf(-self.step_exponent)
+        } else {
+            0.0
         }
     }
 }
@@ -145,14 +148,19 @@ fn remove_shared_part(next: &ItemNeighbors, adjacent: &ItemNeighbors) -> ItemNei
     for item in 0..next.item_count() as u32 {
         let mut list: Vec<Neighbor> = next.list_entries(item).collect();
         // Only the places of this list are read, so only they are cleared.
-        list.iter()
-            .for_each(|to| shared.get_mut(to.item as usize).into_iter().for_each(|sum| *sum = 0.0));
+        for to in &list {
+            if let Some(sum) = shared.get_mut(to.item as usize) {
+                *sum = 0.0;
+            }
+        }
         let sharing = || adjacent.neighbors_of(item).iter().take(SHARING_ITEMS_MAX);
         let total: f32 = sharing().map(|(_, weight)| weight).sum();
         for &(other, nearness) in sharing() {
             let share = SHARED_PART * nearness / total;
             for &(to, weight) in next.neighbors_of(other) {
-                shared.get_mut(to as usize).into_iter().for_each(|sum| *sum += share * weight);
+                if let Some(sum) = shared.get_mut(to as usize) {
+                    *sum += share * weight;
+                }
             }
         }
         list.iter_mut().for_each(|to| to.weight -= shared.get(to.item as usize).unwrap_or(&0.0));

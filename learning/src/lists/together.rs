@@ -51,7 +51,9 @@ pub fn build_neighbors<const N: usize>(
     let mut weights = Vec::with_capacity(users.user_count());
     for (user, taken) in users.rows().enumerate() {
         for &item in taken {
-            users_by_item.get_mut(item as usize).into_iter().for_each(|all| all.push(user as u32));
+            if let Some(all) = users_by_item.get_mut(item as usize) {
+                all.push(user as u32);
+            }
         }
         let weigh = |by: NeighborOptions| (taken.len() as f32).powf(-by.person_exponent);
         weights.push(options.map(|by| users.user_weight(user) * weigh(by)));

@@ -128,7 +128,9 @@ impl EventTimeline {
         events.sort_unstable();
         let mut first_times = vec![None; items];
         for &(at, item) in events.iter().rev() {
-            first_times.get_mut(item as usize).into_iter().for_each(|first| *first = Some(at));
+            if let Some(first) = first_times.get_mut(item as usize) {
+                *first = Some(at);
+            }
         }
         let user_counts = super::history::count_users(items, histories, users_min);
         // An item is at least as old as its first event. Below the floor, that event must change nothing.

@@ -61,9 +61,10 @@ impl ProbeSampler {
                 .is_some_and(|draw| CounterRng::new(tag).bernoulli(*draw, self.share))
         };
         let (hidden, known): (Vec<u32>, Vec<u32>) = items.iter().partition(is_probe);
-        match known.len() < KNOWN_ITEMS_MIN {
-            true => HistorySplit { known: items.to_vec(), hidden: Vec::new() },
-            false => HistorySplit { known, hidden },
+        if known.len() < KNOWN_ITEMS_MIN {
+            HistorySplit { known: items.to_vec(), hidden: Vec::new() }
+        } else {
+            HistorySplit { known, hidden }
         }
     }
 }

@@ -78,7 +78,9 @@ impl<'a> CatalogScorer<'a> {
     ) -> Vec<f32> {
         let mut is_hidden = vec![false; self.model.target_vectors().shape().0];
         for &item in user.seen {
-            is_hidden.get_mut(item as usize).into_iter().for_each(|hidden| *hidden = true);
+            if let Some(hidden) = is_hidden.get_mut(item as usize) {
+                *hidden = true;
+            }
         }
         let shown = |item: u32| is_hidden.get(item as usize) == Some(&false);
         let lists = user.neighbors.map(|(lists, texts)| {
@@ -102,7 +104,9 @@ impl<'a> CatalogScorer<'a> {
         if let Some((together, texts)) = &lists {
             let weight = self.weights.taken_together();
             for (item, value) in together.scores() {
-                scores.get_mut(item as usize).into_iter().for_each(|s| *s += weight * value);
+                if let Some(s) = scores.get_mut(item as usize) {
+                    *s += weight * value;
+                }
             }
             for (item, score) in
                 (0..).zip(&mut scores).take_while(|_| !texts.top_items().is_empty())

@@ -118,15 +118,14 @@ impl EmbeddingModel {
         self,
         contrastive_dimensions: usize,
     ) -> Result<Self, LearningError> {
-        match contrastive_dimensions <= self.dimensions() {
-            true => Ok(Self { contrastive_dimensions, ..self }),
-            false => {
-                let (rows, columns) = self.targets.shape();
-                Err(LearningError::ShapeMismatch {
-                    found: (rows, columns),
-                    expected: (rows, contrastive_dimensions),
-                })
-            }
+        if contrastive_dimensions <= self.dimensions() {
+            Ok(Self { contrastive_dimensions, ..self })
+        } else {
+            let (rows, columns) = self.targets.shape();
+            Err(LearningError::ShapeMismatch {
+                found: (rows, columns),
+                expected: (rows, contrastive_dimensions),
+            })
         }
     }
 

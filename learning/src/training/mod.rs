@@ -242,10 +242,10 @@ impl TrainingRun {
         }
         let next = self.schedule().task_of_round(self.rounds_done);
         let [targets, history, _] = total.matrices();
-        self.quantization_steps = match next == task {
-            true => [targets, history]
-                .map(|block| QuantizationStep::from_previous_max(block.max_abs_raw())),
-            false => [self.initial_quantization_step(next); 2],
+        self.quantization_steps = if next == task {
+            [targets, history].map(|block| QuantizationStep::from_previous_max(block.max_abs_raw()))
+        } else {
+            [self.initial_quantization_step(next); 2]
         };
     }
 

@@ -44,9 +44,10 @@ impl TrainingSchedule {
         let tasks = SPECTRAL_ROUNDS_BEFORE_SEARCH + 1 + SPECTRAL_ROUNDS_AFTER_SEARCH;
         let contrastive = options.rounds.saturating_sub(tasks);
         let holdout = choose_holdout(options.seed, population);
-        let before = match holdout.user_fraction * holdout.item_fraction > SMALL_HOLDOUT_MAX {
-            true => QUARTERS_BEFORE_EARLY_SEARCH,
-            false => QUARTERS_BEFORE_SEARCH,
+        let before = if holdout.user_fraction * holdout.item_fraction > SMALL_HOLDOUT_MAX {
+            QUARTERS_BEFORE_EARLY_SEARCH
+        } else {
+            QUARTERS_BEFORE_SEARCH
         };
         Self {
             rounds: options.rounds,

@@ -120,10 +120,8 @@ impl PowerIteration {
     pub(crate) fn build_model(&self) -> Result<EmbeddingModel, LearningError> {
         let ridge = self.eigenvalues.iter().copied().rfind(|value| *value > 0.0).unwrap_or(1.0);
         let weights: Vec<f32> = self.eigenvalues.iter().map(|s| s / (s + ridge)).collect();
-        let popularity = |&scale: &f32| match scale > 0.0 {
-            true => scale.powf(-TARGET_EXPONENT_SHARE),
-            false => 0.0,
-        };
+        let popularity =
+            |&scale: &f32| if scale > 0.0 { scale.powf(-TARGET_EXPONENT_SHARE) } else { 0.0 };
         let popularity: Vec<f32> = self.item_scales.iter().map(popularity).collect();
         let targets = self.leading_vectors().scale_rows(&popularity).scale_columns(&weights);
         let longest = targets.rows().map(l2_norm).fold(bailiwick_core::math::NORM_MIN, f32::max);
@@ -141,10 +139,8 @@ fn compute_item_scales(user_counts: &[f32]) -> Vec<f32> {
     let ([narrow, broad], [low, high]) = (CATALOG_BREADTHS.map(f32::ln), ITEM_EXPONENTS);
     let exponent = low + (high - low) * ((entropy - narrow) / (broad - narrow)).clamp(0.0, 1.0);
     let mean = (total / taken().count().max(1) as f64) as f32;
-    let scale = |&count: &f32| match count > USER_COUNT_MIN {
-        true => (count / mean).powf(-exponent),
-        false => 0.0,
-    };
+    let scale =
+        |&count: &f32| if count > USER_COUNT_MIN { (count / mean).powf(-exponent) } else { 0.0 };
     user_counts.iter().map(scale).collect()
 }
 

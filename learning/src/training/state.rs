@@ -230,9 +230,10 @@ impl PowerIteration {
     /// Refuses negative scales and eigenvalues, which no sum gives.
     fn validate(self) -> Result<Self, LearningError> {
         let usable = |value: &f32| value.is_finite() && *value >= 0.0;
-        match self.item_scales.iter().chain(&self.eigenvalues).all(usable) {
-            true => Ok(self),
-            false => Err(incompatible_state("its eigenvalues are invalid")),
+        if self.item_scales.iter().chain(&self.eigenvalues).all(usable) {
+            Ok(self)
+        } else {
+            Err(incompatible_state("its eigenvalues are invalid"))
         }
     }
 }
@@ -248,9 +249,10 @@ impl AdamOptimizer {
             return Err(incompatible_state("a vector has no length"));
         }
         let squares = [&self.targets, &self.history].map(|moments| moments.squares.values());
-        match squares.into_iter().flatten().all(|&square| square >= 0.0) {
-            true => Ok(()),
-            false => Err(incompatible_state("a square is below 0")),
+        if squares.into_iter().flatten().all(|&square| square >= 0.0) {
+            Ok(())
+        } else {
+            Err(incompatible_state("a square is below 0"))
         }
     }
 }

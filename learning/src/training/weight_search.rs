@@ -167,13 +167,14 @@ impl WeightSearchResult {
     /// Refuses means outside 0 to 1.
     fn validate(&self) -> Result<(), LearningError> {
         let within = |mean: f32| (-1e-3..=1.0 + 1e-3).contains(&mean);
-        match within(self.ndcg) && within(self.recall) {
-            true => Ok(()),
-            false => Err(LearningError::BoundExceeded {
+        if within(self.ndcg) && within(self.recall) {
+            Ok(())
+        } else {
+            Err(LearningError::BoundExceeded {
                 what: "NDCG@20 or Recall@20",
                 found: self.ndcg.max(self.recall).into(),
                 most: 1.0,
-            }),
+            })
         }
     }
 }

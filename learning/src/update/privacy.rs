@@ -40,14 +40,14 @@ impl PrivacyBudget {
     /// # Errors
     /// [`LearningError::InvalidBudget`] for other values.
     pub fn new(epsilon: f64, delta: f64) -> Result<Self, LearningError> {
-        let within =
-            |field, value, range: std::ops::RangeInclusive<f64>| match range.contains(&value) {
-                true => Ok(()),
-                false => {
-                    let (least, most) = (*range.start(), *range.end());
-                    Err(LearningError::InvalidBudget { field, value, least, most })
-                }
-            };
+        let within = |field, value, range: std::ops::RangeInclusive<f64>| {
+            if range.contains(&value) {
+                Ok(())
+            } else {
+                let (least, most) = (*range.start(), *range.end());
+                Err(LearningError::InvalidBudget { field, value, least, most })
+            }
+        };
         within("epsilon", epsilon, EPSILON_RANGE)?;
         within("delta", delta, DELTA_RANGE)?;
         Ok(Self { epsilon, delta })

@@ -229,10 +229,10 @@ impl QuantizedUpdate {
             let dropped_bits =
                 self.quantization_steps.get(at).map_or(0, |step| step.dropped_bits());
             let mut steps = vec![0; words.len()];
-            match dispatch(DequantizeKernel { words, dropped_bits, steps: &mut steps }) == checksum
-            {
-                true => FixedPointMatrix::new(items, dimensions, steps),
-                false => Err(LearningError::Overflow),
+            if dispatch(DequantizeKernel { words, dropped_bits, steps: &mut steps }) == checksum {
+                FixedPointMatrix::new(items, dimensions, steps)
+            } else {
+                Err(LearningError::Overflow)
             }
         };
         let (targets, history) = (block(0, by_target)?, block(1, by_history)?);

@@ -17,7 +17,9 @@ impl ItemSupport {
         let mut counts = vec![0; domains.first().map_or(0, InteractionMatrix::item_count)];
         let users = domains.iter().flat_map(InteractionMatrix::rows);
         for &item in users.filter(|taken| taken.len() > 1).flatten() {
-            counts.get_mut(item as usize).into_iter().for_each(|count| *count += 1);
+            if let Some(count) = counts.get_mut(item as usize) {
+                *count += 1;
+            }
         }
         Self(counts)
     }

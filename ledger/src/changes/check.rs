@@ -289,9 +289,10 @@ impl Ledger {
 }
 
 fn require_author_or_approver(signer: &KeyGrant, draft: &DraftRecord) -> CheckResult {
-    match signer.person == draft.author.person {
-        true => Ok(()),
-        false => signer.require_role(StaffRole::Approver),
+    if signer.person == draft.author.person {
+        Ok(())
+    } else {
+        signer.require_role(StaffRole::Approver)
     }
 }
 

@@ -5,9 +5,12 @@ use bailiwick_core::policy::LimitKind;
 use super::*;
 
 fn with_days(pack: &str, version: u32, days: u32) -> String {
-    let numbered = pack.lines().map(|line| match line.starts_with("version = ") {
-        true => format!("version = {version}\n"),
-        false => format!("{line}\n"),
+    let numbered = pack.lines().map(|line| {
+        if line.starts_with("version = ") {
+            format!("version = {version}\n")
+        } else {
+            format!("{line}\n")
+        }
     });
     let limits = format!("[[limits]]\nevents_days = {days}\ncite = 'a test'\nstatus = 'firm'\n");
     numbered.chain([limits]).collect()

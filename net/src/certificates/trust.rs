@@ -130,9 +130,10 @@ impl TrustBundle {
     pub fn save(&self, dir: &Path) -> Result<(), FileError> {
         let path = dir.join(TRUST_FILE);
         bailiwick_base::durable::create_dir(dir).map_err(FileError::io("create", dir))?;
-        let mut raw = match path.exists() {
-            true => read_trust_file(&path)?,
-            false => RawTrust { cluster: self.cluster.clone(), domains: BTreeMap::new() },
+        let mut raw = if path.exists() {
+            read_trust_file(&path)?
+        } else {
+            RawTrust { cluster: self.cluster.clone(), domains: BTreeMap::new() }
         };
         for (domain, trust) in &self.domains {
             if !raw.domains.contains_key(domain) {

@@ -75,12 +75,13 @@ fn read_command_time(entry: &Entry) -> Option<UnixMillis> {
 /// # Errors
 /// [`BackupError::Living`].
 pub fn check_empty(data_dir: &Path) -> Result<(), BackupError> {
-    match RESTORED_ENTRIES.iter().any(|name| data_dir.join(name).exists()) {
-        true => Err(BackupError::Living(format!(
+    if RESTORED_ENTRIES.iter().any(|name| data_dir.join(name).exists()) {
+        Err(BackupError::Living(format!(
             "{} holds a node's data, and a restore overwrites nothing: stop the node, and move them away",
             data_dir.display()
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

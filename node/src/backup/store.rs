@@ -101,9 +101,10 @@ impl BackupStore {
             run_blocking(move || key.seal_body(&SystemRandom::new(), &context, &plain)).await?;
         let object = [&self.key_check[..], &sealed.nonce, &sealed.sealed].concat();
         let path = self.locate(name)?;
-        let written = match self.is_guarded(name) {
-            true => self.state.replace_manifest(&*self.objects, &path, object.into()).await?,
-            false => self.objects.put(&path, object.into()).await.map_err(BackupError::refused)?,
+        let written = if self.is_guarded(name) {
+            self.state.replace_manifest(&*self.objects, &path, object.into()).await?
+        } else {
+            self.objects.put(&path, object.into()).await.map_err(BackupError::refused)?
         };
         self.state.note_write(&written);
         Ok(())

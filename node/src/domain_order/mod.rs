@@ -123,9 +123,10 @@ impl DomainOrder {
             *cursor = OrderCursor::default();
         }
         for row in rows.into_iter().skip(cursor.last.iter().len()) {
-            match row.is_void {
-                true => cursor.waiting.retain(|it| Some(it) != row.statement.as_ref()),
-                false => cursor.waiting.extend(row.statement.clone()),
+            if row.is_void {
+                cursor.waiting.retain(|it| Some(it) != row.statement.as_ref())
+            } else {
+                cursor.waiting.extend(row.statement.clone())
             }
             cursor.last = Some(row);
         }
@@ -141,9 +142,10 @@ impl DomainOrder {
 
     /// Brings this node's view up to date: by `control`, or by the domain's own order while it is alone.
     pub(crate) async fn confirm_view(&self, within: Duration) -> Result<(), Failure> {
-        match self.leases.is_alone() {
-            true => self.read_order().await.map(drop),
-            false => Ok(self.client.group.read_barrier(within).await?),
+        if self.leases.is_alone() {
+            self.read_order().await.map(drop)
+        } else {
+            Ok(self.client.group.read_barrier(within).await?)
         }
     }
 

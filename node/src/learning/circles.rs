@@ -219,9 +219,10 @@ impl FederatedLearning {
 
     /// Checks that this node's packs are fresh enough to send anything abroad by them.
     pub(crate) fn require_lease(&self) -> Result<(), Failure> {
-        match self.policy.lease_left().is_zero() {
-            true => Err(Failure::new(ErrorKind::Unavailable, "the lease on the packs has run out")),
-            false => Ok(()),
+        if self.policy.lease_left().is_zero() {
+            Err(Failure::new(ErrorKind::Unavailable, "the lease on the packs has run out"))
+        } else {
+            Ok(())
         }
     }
 

@@ -100,9 +100,10 @@ impl FederatedLearning {
             taken.map(drop).map_err(Failure::unavailable)
         });
         let taken: Vec<Result<(), Failure>> = join_all(offers).await;
-        match taken.iter().any(Result::is_ok) || taken.is_empty() {
-            true => Ok(()),
-            false => taken.into_iter().collect(),
+        if taken.iter().any(Result::is_ok) || taken.is_empty() {
+            Ok(())
+        } else {
+            taken.into_iter().collect()
         }
     }
 

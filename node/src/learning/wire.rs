@@ -158,9 +158,10 @@ impl UpdateAssembler {
     /// # Errors
     /// [`Failure`] for a chunk that is not expected.
     pub(crate) fn push_chunk(&mut self, part: &[u8]) -> Result<(), Failure> {
-        match self.words.is_incomplete() {
-            true => self.words.push_chunk(part, u32::from_le_bytes),
-            false => self.numbers.push_chunk(part, u64::from_le_bytes),
+        if self.words.is_incomplete() {
+            self.words.push_chunk(part, u32::from_le_bytes)
+        } else {
+            self.numbers.push_chunk(part, u64::from_le_bytes)
         }
     }
 

@@ -81,16 +81,11 @@ impl OperatorService {
                 NamedKey { name: name.clone(), key: leaf.key_hash(), invitation: leaf.key_hash() };
             self.state_change(Change::Admit(admitted)).await?;
         }
-        match view.ledger.issuers_of(&own.domain).last().is_some_and(|newest| newest.key == key) {
-            true => Ok(()),
-            false => {
-                self.state_change(Change::AppointIssuer(NamedKey {
-                    name,
-                    key,
-                    invitation: Vec::new(),
-                }))
+        if view.ledger.issuers_of(&own.domain).last().is_some_and(|newest| newest.key == key) {
+            Ok(())
+        } else {
+            self.state_change(Change::AppointIssuer(NamedKey { name, key, invitation: Vec::new() }))
                 .await
-            }
         }
     }
 

@@ -113,13 +113,11 @@ impl ServiceContext {
     /// Checks that the packs are confirmed. Without a lease everything counts as STRICT, which knows no home and
     /// stores nothing. A node that has just started would then refuse or lose for good what it only does not know yet.
     pub(crate) fn require_policy_lease(&self) -> Result<(), Failure> {
-        match self.policy.lease_left().is_zero() {
-            true => Err(Failure::new(
-                ErrorKind::Unavailable,
-                "the lease on the policy packs has run out",
-            )
-            .with_retry_after(LEASE_RETRY_DELAY)),
-            false => Ok(()),
+        if self.policy.lease_left().is_zero() {
+            Err(Failure::new(ErrorKind::Unavailable, "the lease on the policy packs has run out")
+                .with_retry_after(LEASE_RETRY_DELAY))
+        } else {
+            Ok(())
         }
     }
 

@@ -141,9 +141,10 @@ impl UserService {
             asked_at: caller.asked_at,
             merged: None,
         };
-        let user = match patch.has_permission() {
-            true => self.users.require_local_user(caller).await?,
-            false => self.users.require_stored_user(caller).await?,
+        let user = if patch.has_permission() {
+            self.users.require_local_user(caller).await?
+        } else {
+            self.users.require_stored_user(caller).await?
         };
         let reader = user.shard.group.reader();
         let (builder, before) = (&user.shard.builder, self.users.read_known(&user).ok());

@@ -87,9 +87,10 @@ impl GroupAccess {
 
     /// Fetches the rows, of any age, unless this node has them.
     pub(crate) async fn open(&self) -> Result<(), GroupError> {
-        match self.replica().is_some() || self.last_fetch.lock().is_some() {
-            true => Ok(()),
-            false => self.fetch_again(RowsRequest::default(), READ_TIMEOUT).await,
+        if self.replica().is_some() || self.last_fetch.lock().is_some() {
+            Ok(())
+        } else {
+            self.fetch_again(RowsRequest::default(), READ_TIMEOUT).await
         }
     }
 
@@ -157,9 +158,10 @@ impl GroupAccess {
         }
         self.open().await?;
         let confirmed_at = self.last_fetch.lock().as_ref().and_then(|last| last.confirmed_at);
-        match confirmed_at.is_some_and(|at| at.elapsed() <= age_max) {
-            true => Ok(()),
-            false => self.fetch_again(request, within).await,
+        if confirmed_at.is_some_and(|at| at.elapsed() <= age_max) {
+            Ok(())
+        } else {
+            self.fetch_again(request, within).await
         }
     }
 

@@ -131,9 +131,10 @@ pub(crate) async fn answer_rows(
     let within = Duration::from_millis(request.wait_ms.into());
     let is_behind = group.wait_applied(request.seen_index, CATCH_UP_TIMEOUT).await.is_err();
     group.wait_applied(request.index_min, within).await?;
-    let age_ms = match request.wants_barrier || is_behind {
-        true => group.read_barrier(within).await.map(|()| Some(0))?,
-        false => group.note_read().and_then(|age| u32::try_from(age.as_millis() + 1).ok()),
+    let age_ms = if request.wants_barrier || is_behind {
+        group.read_barrier(within).await.map(|()| Some(0))?
+    } else {
+        group.note_read().and_then(|age| u32::try_from(age.as_millis() + 1).ok())
     };
     let mut answer = RowsAnswer { age_ms, cluster_id, ..describe_replica(&group) };
     if request.ranges.is_empty() {
@@ -142,11 +143,10 @@ pub(crate) async fn answer_rows(
     }
     let reader = group.reader().clone();
     let copy = move || copy_rows(&reader, request.ranges, PAGE_BYTES, &mut answer).map(|()| answer);
-    let copied = match request.is_scan {
-        true => {
-            group.state_machine().blocking_executor().call(copy).await.map_err(Failure::broken)?
-        }
-        false => copy(),
+    let copied = if request.is_scan {
+        group.state_machine().blocking_executor().call(copy).await.map_err(Failure::broken)?
+    } else {
+        copy()
     };
     let answer = copied.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
     Ok(RpcReply::Pinned(Pinned::new(from.domain().clone(), answer.encode_to_vec().into())))

@@ -148,12 +148,13 @@ impl StartContext<'_> {
         let bundle = self.machine.trust.current();
         let trust = bundle.domains.get(domain);
         let trust = trust.ok_or_else(|| StartError::UnknownDomain(domain.to_string()))?;
-        match receipt_public_key(receipt_seed)? == trust.receipt_key {
-            true => Ok(()),
-            false => Err(StartError::WrongKeys {
+        if receipt_public_key(receipt_seed)? == trust.receipt_key {
+            Ok(())
+        } else {
+            Err(StartError::WrongKeys {
                 keys: self.config.keys_dir.clone(),
                 domain: domain.to_string(),
-            }),
+            })
         }
     }
 

@@ -401,9 +401,10 @@ impl<'a> UserRows<'a> {
             ..UserHead::default()
         };
         // A conversion between these reads would look like a user who never refused.
-        match reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
-            true => Ok(Some(rows)),
-            false => Self::open(reader, cipher, user),
+        if reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
+            Ok(Some(rows))
+        } else {
+            Self::open(reader, cipher, user)
         }
     }
 

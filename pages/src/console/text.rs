@@ -17,9 +17,10 @@ pub fn reveal_controls(line: &str) -> String {
     let mut shown = String::with_capacity(line.len());
     for letter in line.chars() {
         let is_layout = matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        match is_layout || letter.is_control() && letter != '\t' {
-            true => shown.extend(letter.escape_default()),
-            false => shown.push(letter),
+        if is_layout || letter.is_control() && letter != '\t' {
+            shown.extend(letter.escape_default())
+        } else {
+            shown.push(letter)
         }
     }
     shown

@@ -45,9 +45,10 @@ fn describe_token(operation: &ApiOperation<'_>) -> String {
         "" => "any token".to_owned(),
         scopes => format!("a token with the scope `{scopes}`"),
     };
-    match operation.is_token_required() {
-        true => format!("Needs {token}."),
-        false => format!("Takes no token, or {token}."),
+    if operation.is_token_required() {
+        format!("Needs {token}.")
+    } else {
+        format!("Takes no token, or {token}.")
     }
 }
 

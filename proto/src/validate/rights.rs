@@ -63,9 +63,10 @@ pub fn validate_desk_request(request: &v1::DeskRequest) -> ValidationResult<Desk
 /// # Errors
 /// [`Failure`].
 pub fn check_free_text(field: &str, text: &str) -> ValidationResult<()> {
-    match text.trim().is_empty() || text.chars().count() > TEXT_CHARS_MAX {
-        true => Err(refuse(field, &format!("must have 1 to {TEXT_CHARS_MAX} characters"))),
-        false => Ok(()),
+    if text.trim().is_empty() || text.chars().count() > TEXT_CHARS_MAX {
+        Err(refuse(field, &format!("must have 1 to {TEXT_CHARS_MAX} characters")))
+    } else {
+        Ok(())
     }
 }
 
@@ -76,9 +77,10 @@ pub fn check_free_text(field: &str, text: &str) -> ValidationResult<()> {
 pub fn check_complaint(request: &v1::ComplaintRequest) -> ValidationResult<()> {
     check_free_text("text", &request.text)?;
     Some(request.item()).filter(|item| !item.is_empty()).map(parse_item_id).transpose()?;
-    match request.log_id().len() > LOG_ID_BYTES_MAX {
-        true => Err(refuse("log_id", "is too long for the `decision.log_id` of a list")),
-        false => Ok(()),
+    if request.log_id().len() > LOG_ID_BYTES_MAX {
+        Err(refuse("log_id", "is too long for the `decision.log_id` of a list"))
+    } else {
+        Ok(())
     }
 }
 
@@ -101,9 +103,10 @@ pub fn parse_period(from: &str, to: &str) -> ValidationResult<RangeInclusive<u32
 /// # Errors
 /// [`Failure`].
 pub fn check_probes(request: &v1::ResidencyRequest) -> ValidationResult<()> {
-    match request.probes.len() > PROBES_MAX {
-        true => Err(refuse("probes", &format!("has more than {PROBES_MAX} entries"))),
-        false => Ok(()),
+    if request.probes.len() > PROBES_MAX {
+        Err(refuse("probes", &format!("has more than {PROBES_MAX} entries")))
+    } else {
+        Ok(())
     }
 }
 

@@ -169,9 +169,12 @@ impl RowSchedule {
     #[must_use]
     pub fn holds_at(&self, now: UnixMillis, hour: LocalHour) -> bool {
         let has_hour = |[from, until]: [u32; 2]| {
-            hour.get().map(u32::from).is_some_and(|hour| match from < until {
-                true => from <= hour && hour < until,
-                false => from <= hour || hour < until,
+            hour.get().map(u32::from).is_some_and(|hour| {
+                if from < until {
+                    from <= hour && hour < until
+                } else {
+                    from <= hour || hour < until
+                }
             })
         };
         self.times[0] <= now && now < self.times[1] && self.hours.is_none_or(has_hour)

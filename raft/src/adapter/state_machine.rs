@@ -370,9 +370,10 @@ impl RaftStateMachine<TypeConfig> for GroupStateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<GroupSnapshotBuilder> {
-        match force {
-            true => Some(GroupSnapshotBuilder::new(self)),
-            false => GroupSnapshotBuilder::with_reserved_room(self).await,
+        if force {
+            Some(GroupSnapshotBuilder::new(self))
+        } else {
+            GroupSnapshotBuilder::with_reserved_room(self).await
         }
     }
 

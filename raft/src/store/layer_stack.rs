@@ -74,10 +74,7 @@ impl LayerStack {
     }
 
     fn check_present(&self) -> Result<(), StoreError> {
-        match self.is_removed {
-            true => Err(StoreError::Absent),
-            false => Ok(()),
-        }
+        if self.is_removed { Err(StoreError::Absent) } else { Ok(()) }
     }
 
     pub(super) fn get_below_live(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {

@@ -57,9 +57,10 @@ impl ProtoForm for Vote {
     }
 
     fn from_form(form: VoteForm) -> Result<Self, CodecError> {
-        Ok(match form.committed {
-            true => Self::new_committed(form.term, form.node),
-            false => Self::new(form.term, form.node),
+        Ok(if form.committed {
+            Self::new_committed(form.term, form.node)
+        } else {
+            Self::new(form.term, form.node)
         })
     }
 }

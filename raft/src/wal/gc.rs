@@ -76,11 +76,12 @@ fn next_step(shared: &SharedLog, writer: &SegmentWriter) -> CleanupStep {
     if oldest < state.first_kept_segment && is_planted(Mutant::RewriteLosesEntries) {
         return CleanupStep::Remove;
     }
-    match oldest < state.first_kept_segment
+    if oldest < state.first_kept_segment
         || writer.total_bytes() > 2 * live + 2 * writer.segment_bytes
     {
-        true => CleanupStep::CarryOver(stragglers),
-        false => CleanupStep::Nothing,
+        CleanupStep::CarryOver(stragglers)
+    } else {
+        CleanupStep::Nothing
     }
 }
 

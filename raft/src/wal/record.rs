@@ -219,9 +219,10 @@ fn verify_frame(mut bytes: Bytes, salt: u32) -> Result<(Bytes, usize), &'static 
         return Err("the file ends inside a record");
     }
     bytes.truncate(length);
-    match compute_checksum(salt, &bytes) == expected {
-        true => Ok((bytes, FRAME_HEAD_BYTES + length)),
-        false => Err("the record's checksum does not match"),
+    if compute_checksum(salt, &bytes) == expected {
+        Ok((bytes, FRAME_HEAD_BYTES + length))
+    } else {
+        Err("the record's checksum does not match")
     }
 }
 

@@ -316,9 +316,12 @@ async fn a_flipped_byte_in_the_snapshot_is_never_served_and_the_next_start_sets_
 }
 
 fn count_files_with(dir: &Path, word: &[u8]) -> usize {
-    let count = |path: std::path::PathBuf| match path.is_dir() {
-        true => count_files_with(&path, word),
-        false => fs::read(path).unwrap().windows(word.len()).any(|it| it == word).into(),
+    let count = |path: std::path::PathBuf| {
+        if path.is_dir() {
+            count_files_with(&path, word)
+        } else {
+            fs::read(path).unwrap().windows(word.len()).any(|it| it == word).into()
+        }
     };
     fs::read_dir(dir).unwrap().map(|entry| count(entry.unwrap().path())).sum()
 }

@@ -79,9 +79,10 @@ impl ClientFairness {
             ClientStanding::Outnumbered
         };
         let is_contended = vote.others_asked_at.is_some_and(|at| now < at + CONTENTION_TIME);
-        match is_contended && vote.leader.is_some() && vote.lead >= LEAD_MIN {
-            true => standing,
-            false => ClientStanding::Equal,
+        if is_contended && vote.leader.is_some() && vote.lead >= LEAD_MIN {
+            standing
+        } else {
+            ClientStanding::Equal
         }
     }
 

@@ -65,9 +65,10 @@ async fn wait_for_change(
 }
 
 fn get_serving_status(state: &RouterState) -> ServingStatus {
-    match state.unready_reasons().is_empty() {
-        true => ServingStatus::Serving,
-        false => ServingStatus::NotServing,
+    if state.unready_reasons().is_empty() {
+        ServingStatus::Serving
+    } else {
+        ServingStatus::NotServing
     }
 }
 

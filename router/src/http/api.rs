@@ -236,9 +236,10 @@ async fn read_body(state: &RouterState, parts: &Parts, mut body: Body) -> Result
     if body.is_end_stream() {
         return Ok(Bytes::new());
     }
-    let read = match content_length(parts) > MAX {
-        true => Err(BodyError::TooLarge { max: MAX }),
-        false => state.read_body(&mut body, MAX, peer_ip(&parts.extensions)).await,
+    let read = if content_length(parts) > MAX {
+        Err(BodyError::TooLarge { max: MAX })
+    } else {
+        state.read_body(&mut body, MAX, peer_ip(&parts.extensions)).await
     };
     // The rest of a small compressed body can be huge.
     let is_compressed = parts.headers.contains_key(CONTENT_ENCODING);
@@ -273,9 +274,10 @@ async fn upload_lines<R: UploadReport>(
     body: Body,
 ) -> HttpResult {
     const MAX: usize = limits::ITEMS_BODY_BYTES_MAX;
-    let place = match content_length(parts) > MAX {
-        true => Err(BodyError::TooLarge { max: MAX }),
-        false => state.reserve_body(peer_ip(&parts.extensions)),
+    let place = if content_length(parts) > MAX {
+        Err(BodyError::TooLarge { max: MAX })
+    } else {
+        state.reserve_body(peer_ip(&parts.extensions))
     };
     let _permit = match place {
         Ok(permit) => permit,
@@ -340,10 +342,7 @@ pub(crate) fn build_admin_routes(state: &Arc<RouterState>) -> Router {
 
 fn build_readiness_response(state: &RouterState) -> Response<Body> {
     let pending = state.unready_reasons();
-    let status = match pending.is_empty() {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
-    };
+    let status = if pending.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     build_json_response(
         status,
         &serde_json::json!({ "ready": pending.is_empty(), "pending": pending }),

@@ -198,9 +198,10 @@ impl FakeNode {
         let open_envelope = from_fn(move |request: axum::extract::Request, next: Next| {
             let call = call_any.clone();
             async move {
-                match PublicCall::is_envelope(request.uri().path()) {
-                    true => call(request).await.map(axum::body::Body::new),
-                    false => next.run(request).await,
+                if PublicCall::is_envelope(request.uri().path()) {
+                    call(request).await.map(axum::body::Body::new)
+                } else {
+                    next.run(request).await
                 }
             }
         });

@@ -97,9 +97,10 @@ impl LineSplitter {
     fn end_line(&mut self) {
         let line = std::mem::take(&mut self.partial_line);
         let length = std::mem::take(&mut self.length);
-        self.ready.push_back(match length <= limits::ITEM_LINE_BYTES_MAX {
-            true => UploadLine::Whole(line),
-            false => UploadLine::TooLong(length),
+        self.ready.push_back(if length <= limits::ITEM_LINE_BYTES_MAX {
+            UploadLine::Whole(line)
+        } else {
+            UploadLine::TooLong(length)
         });
     }
 

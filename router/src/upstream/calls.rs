@@ -141,9 +141,10 @@ impl RouterState {
     /// Returns the time after which a call without an answer counts against a node. A far one gets its way too.
     fn silence_allowed(&self, node: &UpstreamNode) -> Duration {
         let way = Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default();
-        match *node.domain() == self.local_domain {
-            true => PROBE_TIMEOUT,
-            false => PROBE_TIMEOUT.saturating_add(way).min(FOREIGN_PROBE_TIMEOUT),
+        if *node.domain() == self.local_domain {
+            PROBE_TIMEOUT
+        } else {
+            PROBE_TIMEOUT.saturating_add(way).min(FOREIGN_PROBE_TIMEOUT)
         }
     }
 

@@ -103,9 +103,10 @@ impl FaultInjector {
             }
             drop(running);
             self.wait_duration().await;
-            match self.dice.random() {
-                true => self.power_cut(cluster).await?,
-                false => self.wait_duration().await,
+            if self.dice.random() {
+                self.power_cut(cluster).await?
+            } else {
+                self.wait_duration().await
             }
         }
         Ok(())
@@ -154,9 +155,10 @@ impl FaultInjector {
 
     pub(super) async fn burn_node(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
         let [(name, _), (_, survivor), _] = self.line_up(cluster).await?;
-        match self.burn(cluster, &[&name]).await? {
-            true => self.replace(cluster, &survivor, &[&name]).await,
-            false => Ok(()),
+        if self.burn(cluster, &[&name]).await? {
+            self.replace(cluster, &survivor, &[&name]).await
+        } else {
+            Ok(())
         }
     }
 

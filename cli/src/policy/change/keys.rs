@@ -30,9 +30,10 @@ pub(super) async fn execute(
         KeyCommand::Revoke { public_key } => StaffAction::RevokeKey { key: *public_key },
     };
     let key: v1::PolicyKey = LawClient::connect(cluster).await?.sign_and_send(action, None).await?;
-    let next = match key.revoked {
-        true => "Next: `bailiwick policy status` shows the drafts that need a new approval.",
-        false => "Next: the holder can sign with this key.",
+    let next = if key.revoked {
+        "Next: `bailiwick policy status` shows the drafts that need a new approval."
+    } else {
+        "Next: the holder can sign with this key."
     };
     Ok(CommandReport::new(&key, vec![describe_key(&key), next.to_owned()]))
 }

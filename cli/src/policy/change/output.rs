@@ -46,9 +46,7 @@ pub(super) fn print_outcome(
             (CommandReport::new(&error, Vec::new()), code)
         }
     };
-    let written = match as_json {
-        true => writeln!(out, "{:#}", report.json),
-        false => write_lines(out, &report.lines),
-    };
+    let written =
+        if as_json { writeln!(out, "{:#}", report.json) } else { write_lines(out, &report.lines) };
     written.map_or(ExitCode::FAILURE, |()| ExitCode::from(code))
 }

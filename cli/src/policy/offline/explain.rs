@@ -75,9 +75,10 @@ impl ExplainArgs {
             toggle: self.toggle,
             gpc: if self.gpc { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
             sensitive_consent: self.sensitive,
-            home_status: match self.home_unreachable {
-                true => HomeStatus::Unreachable,
-                false => HomeStatus::Reachable,
+            home_status: if self.home_unreachable {
+                HomeStatus::Unreachable
+            } else {
+                HomeStatus::Reachable
             },
         }
     }

@@ -66,9 +66,10 @@ fn format_file(
     if report.check_file(path, fs::read(path))? == text.as_bytes() {
         return Some(false);
     }
-    match is_check {
-        true => report.add_file_error(path, "is not formatted: run `bailiwick policy fmt` on it"),
-        false => report.check_file(path, replace_file(path, &text))?,
+    if is_check {
+        report.add_file_error(path, "is not formatted: run `bailiwick policy fmt` on it")
+    } else {
+        report.check_file(path, replace_file(path, &text))?
     }
     Some(true)
 }

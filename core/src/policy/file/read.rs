@@ -299,9 +299,10 @@ fn parse_hours(found: &DeValue<'_>) -> Result<HourRange, String> {
         return Err(describe_type_mismatch("two hours, such as [22, 6]", found));
     };
     let (from, before) = (parse_up_to(from.get_ref(), 23)?, parse_up_to(before.get_ref(), 24)?);
-    match from == before {
-        true => Err("end where they begin: remove the line to match the whole day".to_owned()),
-        false => Ok(HourRange { from, before }),
+    if from == before {
+        Err("end where they begin: remove the line to match the whole day".to_owned())
+    } else {
+        Ok(HourRange { from, before })
     }
 }
 

@@ -42,9 +42,10 @@ fn bounded_text(value: &DeValue<'_>, chars_max: usize) -> Result<String, String>
 pub(super) fn name(value: &DeValue<'_>) -> Result<Box<str>, String> {
     let text = text(value)?;
     let ok = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == '-';
-    match text.chars().all(ok) {
-        true => Ok(text.into_boxed_str()),
-        false => Err(format!("`{text}` is not a name (lower-case letters, digits, `_`, `-`)")),
+    if text.chars().all(ok) {
+        Ok(text.into_boxed_str())
+    } else {
+        Err(format!("`{text}` is not a name (lower-case letters, digits, `_`, `-`)"))
     }
 }
 

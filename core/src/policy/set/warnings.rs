@@ -48,8 +48,9 @@ fn check_review(file: &PackFile, day: Date) -> Option<WarningKind> {
         return Some(WarningKind::NoReview);
     };
     let expires = first.to_string();
-    match first <= day {
-        true => Some(WarningKind::Expired { expires }),
-        false => (due < day).then(|| WarningKind::ReviewDue { due: due.to_string(), expires }),
+    if first <= day {
+        Some(WarningKind::Expired { expires })
+    } else {
+        (due < day).then(|| WarningKind::ReviewDue { due: due.to_string(), expires })
     }
 }

@@ -108,13 +108,10 @@ impl<'a> ShopVisit<'a> {
     pub(super) fn list_person_fields(&self) -> Vec<(&'static str, String)> {
         let Shopper { subject, home, age_band, .. } = &self.person;
         let subject = subject.as_str().to_owned();
-        let mut fields = match self.is_customer {
-            true => vec![
-                ("customer", subject),
-                ("home", home.to_string()),
-                ("age", age_band.to_string()),
-            ],
-            false => vec![("person", subject)],
+        let mut fields = if self.is_customer {
+            vec![("customer", subject), ("home", home.to_string()), ("age", age_band.to_string())]
+        } else {
+            vec![("person", subject)]
         };
         fields.push(("place", self.edge.domain.clone()));
         fields.extend(self.sends_gpc.then(|| ("gpc", "on".to_owned())));

@@ -77,10 +77,9 @@ impl LiveBaselines {
                 .into_iter()
                 .for_each(|rules| *rules.entry(event.item).or_default() += 1.0 / steps as f32);
         }
-        self.users_by_item
-            .get_mut(event.item as usize)
-            .into_iter()
-            .for_each(|users| users.push((event.user, history.len())));
+        if let Some(users) = self.users_by_item.get_mut(event.item as usize) {
+            users.push((event.user, history.len()));
+        }
         history.push((event.item, event.at));
         for (sum, days) in
             self.popularity.get_mut(event.item as usize).into_iter().flatten().zip(HALF_LIVES)
@@ -95,7 +94,9 @@ impl LiveBaselines {
     pub(super) fn find_places(&self, known: &[u32], wanted: u32) -> Vec<usize> {
         let mut is_hidden: Vec<bool> = self.users_by_item.iter().map(Vec::is_empty).collect();
         known.iter().for_each(|item| {
-            is_hidden.get_mut(*item as usize).into_iter().for_each(|hidden| *hidden = true)
+            if let Some(hidden) = is_hidden.get_mut(*item as usize) {
+                *hidden = true;
+            }
         });
         let place = |scores: &[f32], half_life: usize| {
             let key = |item: usize| {
@@ -124,10 +125,9 @@ impl LiveBaselines {
             for (item, rule) in
                 self.rules.get(*seed as usize).filter(|_| weight > 1e-3).into_iter().flatten()
             {
-                scores
-                    .get_mut(*item as usize)
-                    .into_iter()
-                    .for_each(|score| *score += weight * rule);
+                if let Some(score) = scores.get_mut(*item as usize) {
+                    *score += weight * rule;
+                }
             }
         }
         scores
@@ -163,7 +163,9 @@ impl LiveBaselines {
                 .skip(anchor.saturating_sub(steps))
             {
                 let vote = similarity * (-(place.abs_diff(anchor) as f32) / reach).exp();
-                scores.get_mut(*item as usize).into_iter().for_each(|score| *score += vote);
+                if let Some(score) = scores.get_mut(*item as usize) {
+                    *score += vote;
+                }
             }
         }
         scores

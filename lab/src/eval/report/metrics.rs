@@ -112,9 +112,10 @@ impl<'a> Evaluator<'a> {
     fn find_similarity(&self, (a, b): (u32, u32), known: &mut PairSimilarities) -> f64 {
         let users = |item: u32| self.users_by_item.get(item as usize);
         let compute = || users(a).zip(users(b)).map_or(0.0, |(a, b)| cosine_similarity(a, b));
-        match self.count_users(a) + self.count_users(b) < KEPT_PAIR_USERS_MIN {
-            true => compute(),
-            false => *known.entry((a.min(b), a.max(b))).or_insert_with(compute),
+        if self.count_users(a) + self.count_users(b) < KEPT_PAIR_USERS_MIN {
+            compute()
+        } else {
+            *known.entry((a.min(b), a.max(b))).or_insert_with(compute)
         }
     }
 

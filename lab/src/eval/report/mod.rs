@@ -216,9 +216,10 @@ impl EvalReport {
 
 impl fmt::Display for EvalReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let how = match self.central {
-            true => "pooled".to_owned(),
-            false => format!("by {}", self.circles.join(" and by ")),
+        let how = if self.central {
+            "pooled".to_owned()
+        } else {
+            format!("by {}", self.circles.join(" and by "))
         };
         let learn =
             ElapsedTime { seconds: self.learn_seconds, cpu_seconds: self.learn_cpu_seconds };

@@ -38,9 +38,12 @@ fn draw_world(rng: &mut SplitMix64) -> PlantedWorld {
         let mut domain = InteractionMatrix::new(ITEMS);
         for _ in 0..users {
             let taste = rng.next_below(TASTES);
-            let items = draw_distinct(8 + rng.next_index(10), || match rng.next_f64() < 0.7 {
-                true => draw_popular(rng, ITEMS as u64 / TASTES) * TASTES + taste,
-                false => draw_popular(rng, ITEMS as u64),
+            let items = draw_distinct(8 + rng.next_index(10), || {
+                if rng.next_f64() < 0.7 {
+                    draw_popular(rng, ITEMS as u64 / TASTES) * TASTES + taste
+                } else {
+                    draw_popular(rng, ITEMS as u64)
+                }
             });
             domain.push_with_tag(rng.next_u64(), &items, 100).unwrap();
         }

@@ -25,12 +25,15 @@ pub fn check_control_proposal(
     command: &[u8],
     view: &ControlView,
 ) -> Result<(), String> {
-    let own = |what: &str, found: &str| match found == site.domain.as_str() {
-        true => Ok(()),
-        false => Err(format!(
-            "{} stands in {} and may not change {what} of {found}",
-            site.name, site.domain
-        )),
+    let own = |what: &str, found: &str| {
+        if found == site.domain.as_str() {
+            Ok(())
+        } else {
+            Err(format!(
+                "{} stands in {} and may not change {what} of {found}",
+                site.name, site.domain
+            ))
+        }
     };
     let only_itself = |node: &RegisterNode| {
         let same = NodeRecord::from_proto(node).is_some_and(|record| record.site == *site);
@@ -49,10 +52,13 @@ pub fn check_control_proposal(
             Some(domain) if view.domains.contains_key(&domain) => own("a pack", domain.as_str()),
             _ => Ok(()),
         },
-        Some(Command::Circle(command)) => match command.node == site.node_id().to_string() {
-            true => Ok(()),
-            false => Err(format!("{} may speak only for itself", site.name)),
-        },
+        Some(Command::Circle(command)) => {
+            if command.node == site.node_id().to_string() {
+                Ok(())
+            } else {
+                Err(format!("{} may speak only for itself", site.name))
+            }
+        }
         // Before circles, the coordinator runs on the group's leader. No other node needs to propose for it.
         Some(
             Command::NoteLearning(_)

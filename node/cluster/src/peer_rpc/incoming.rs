@@ -273,11 +273,10 @@ impl PeerRpcHandler {
 
 /// Refuses a message for another member of the group, which this node was before it was wiped.
 fn check_target(group: &RaftGroup, message: &Bytes) -> Result<(), Failure> {
-    match message_target::has_target(*group.raft().node_id(), message) {
-        true => Ok(()),
-        false => {
-            Err(Failure::new(ErrorKind::Stale, "this node returned as a new member of the group"))
-        }
+    if message_target::has_target(*group.raft().node_id(), message) {
+        Ok(())
+    } else {
+        Err(Failure::new(ErrorKind::Stale, "this node returned as a new member of the group"))
     }
 }
 

@@ -56,9 +56,10 @@ impl PolicyResolver {
     /// Returns the time left of the lease on this domain's law; zero once it has expired.
     #[must_use]
     pub fn lease_left(&self) -> Duration {
-        match self.is_disputed.load(Ordering::Relaxed) {
-            true => Duration::ZERO,
-            false => self.leases.left_of(&self.domain),
+        if self.is_disputed.load(Ordering::Relaxed) {
+            Duration::ZERO
+        } else {
+            self.leases.left_of(&self.domain)
         }
     }
 

@@ -139,10 +139,7 @@ fn measure_skew(
         [skew] => hellos.len() > 1 && skew.saturating_abs() > RIGHT_CLOCK_SKEW_MS_MAX,
         _ => false,
     };
-    match is_undecided && is_waiting {
-        true => None,
-        false => Some(median_with_own(skews)),
-    }
+    if is_undecided && is_waiting { None } else { Some(median_with_own(skews)) }
 }
 
 /// Returns the median of the peers' skews and this node's own, which is 0. Of two middle values, the one nearer to 0

@@ -32,9 +32,10 @@ impl ControlClient {
         let has_signature = matches!(change, Change::Statement(_));
         let command =
             ControlCommand { format: FORMAT, at_ms: 0, change: Some(change) }.encode_to_vec();
-        match has_signature {
-            true => command.into(),
-            false => self.signer.add_proof(&GroupId::Control, command, allowed_by).into(),
+        if has_signature {
+            command.into()
+        } else {
+            self.signer.add_proof(&GroupId::Control, command, allowed_by).into()
         }
     }
 

@@ -43,14 +43,12 @@ impl<T: NumberedItems> RowBinding<T> {
     fn bind(&mut self, number: u32, row: RowId) {
         if self.value.is_known(number) {
             self.number_by_row.resize(self.number_by_row.len().max(row as usize + 1), None);
-            self.number_by_row
-                .get_mut(row as usize)
-                .into_iter()
-                .for_each(|own| *own = Some(number));
-            self.row_by_number
-                .get_mut(number as usize)
-                .into_iter()
-                .for_each(|own| *own = Some(row));
+            if let Some(own) = self.number_by_row.get_mut(row as usize) {
+                *own = Some(number);
+            }
+            if let Some(own) = self.row_by_number.get_mut(number as usize) {
+                *own = Some(row);
+            }
         }
     }
 }

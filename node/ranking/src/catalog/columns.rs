@@ -227,8 +227,9 @@ fn list_differences<'a>(
 }
 
 fn set_row(rows: &mut RoaringBitmap, row: RowId, is_member: bool) {
-    match is_member {
-        true => rows.insert(row),
-        false => rows.remove(row),
+    if is_member {
+        rows.insert(row)
+    } else {
+        rows.remove(row)
     };
 }

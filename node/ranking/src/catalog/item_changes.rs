@@ -192,9 +192,10 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
         merge_values(&mut item, values, &fields);
     }
     drop_null_attributes(&mut item);
-    match old.as_ref() == Some(&item) {
-        true => Ok(false),
-        false => store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view),
+    if old.as_ref() == Some(&item) {
+        Ok(false)
+    } else {
+        store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view)
     }
 }
 

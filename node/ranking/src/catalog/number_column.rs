@@ -69,7 +69,9 @@ impl NumberColumn {
             |word: &mut u64, is_set: bool| *word = *word & !(1 << bit) | u64::from(is_set) << bit;
         set_bit(&mut block.present, number.is_some());
         let Some(number) = number else { return };
-        block.numbers.get_mut(bit).into_iter().for_each(|own| *own = number);
+        if let Some(own) = block.numbers.get_mut(bit) {
+            *own = number;
+        }
         let key = number_to_key(number);
         (0..)
             .zip(&mut block.key_bits)

@@ -152,9 +152,10 @@ impl ModelFile {
         let mut rest = ModelFileReader(body);
         let (version, origin) = rest.read_head()?;
         let (items, dimensions) = (rest.read_count()?, rest.read_count()?);
-        let (contrastive_dimensions, weights) = match version < WEIGHTS_VERSION_MIN {
-            true => (dimensions, ScoreWeights::DEFAULT),
-            false => (rest.read_count()?, rest.read_weights(version)?),
+        let (contrastive_dimensions, weights) = if version < WEIGHTS_VERSION_MIN {
+            (dimensions, ScoreWeights::DEFAULT)
+        } else {
+            (rest.read_count()?, rest.read_weights(version)?)
         };
         let is_earlier = version < HOME_RECIPE_VERSION_MIN && contrastive_dimensions < dimensions;
         let scale = if is_earlier { SpectralScale::UnitLength } else { SpectralScale::OwnItems };

@@ -14,9 +14,10 @@ const ROUNDING_ERROR_MAX: f32 = 1.0 / (127.0 * 29.0);
 
 fn vector_space(model: &EmbeddingModel) -> Result<VectorSpace, AnnError> {
     // Contrastive vectors have length 1. Spectral vectors count by their length too.
-    let metric = match model.contrastive_dimensions() == model.dimensions() {
-        true => Metric::Cosine,
-        false => Metric::InnerProduct,
+    let metric = if model.contrastive_dimensions() == model.dimensions() {
+        Metric::Cosine
+    } else {
+        Metric::InnerProduct
     };
     VectorSpace::new("learned", model.indexed_dimensions(), metric)
 }

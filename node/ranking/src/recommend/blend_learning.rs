@@ -178,9 +178,9 @@ fn to_part_scores(plan: &RankingPlan<'_>, candidate: &Candidate) -> PartScores {
             Some(SourceWeight::Learned(part)) => Some(part),
             _ => FitKind::from_name(score.source).map(|kind| kind.part),
         };
-        part.and_then(|part| parts.scores.get_mut(part as usize))
-            .into_iter()
-            .for_each(|own| *own = score.score);
+        if let Some(own) = part.and_then(|part| parts.scores.get_mut(part as usize)) {
+            *own = score.score;
+        }
     }
     parts
 }

@@ -117,9 +117,10 @@ pub fn recommend_items(
 /// the heartbeats of Raft, and a late heartbeat would cost this node its groups.
 fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
     let has_threads = |runtime: Handle| runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
-    match catalog_len >= LONG_RANKING_ITEMS_MIN && Handle::try_current().is_ok_and(has_threads) {
-        true => block_in_place(ranking),
-        false => ranking(),
+    if catalog_len >= LONG_RANKING_ITEMS_MIN && Handle::try_current().is_ok_and(has_threads) {
+        block_in_place(ranking)
+    } else {
+        ranking()
     }
 }
 
@@ -133,9 +134,10 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
         return RankingResult::default();
     }
-    let preferred_categories = match request.objectives.has_calibration() {
-        true => plan.preferred_categories(),
-        false => CategoryDistribution::default(),
+    let preferred_categories = if request.objectives.has_calibration() {
+        plan.preferred_categories()
+    } else {
+        CategoryDistribution::default()
     };
     let mut rules = RankingRequest {
         granted_signals: granted,
@@ -148,9 +150,10 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
             location: (request.objectives.has_nearness() && granted.contains(Signal::Context))
                 .then(|| request.location.clone()),
         },
-        exploration: match row.is_explorable(request) {
-            true => build_exploration(request, catalog),
-            false => ExplorationOptions::default(),
+        exploration: if row.is_explorable(request) {
+            build_exploration(request, catalog)
+        } else {
+            ExplorationOptions::default()
         },
         pins: row.list_pins(request, catalog),
     };

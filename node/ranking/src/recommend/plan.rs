@@ -59,9 +59,10 @@ impl<'a> RankingPlan<'a> {
         evidence: &'a Evidence<'a>,
         granted: SignalSet,
     ) -> Self {
-        let mut seed_sets = match RequestedRow::is_plain(row.kind) {
-            true => Vec::new(),
-            false => Self::list_seed_sets(request, row.kind, evidence).into(),
+        let mut seed_sets = if RequestedRow::is_plain(row.kind) {
+            Vec::new()
+        } else {
+            Self::list_seed_sets(request, row.kind, evidence).into()
         };
         seed_sets.retain(|seeds| granted.contains(seeds.signal) && !seeds.items.is_empty());
         // In `for_you` the items in view lead only if nothing else is known.

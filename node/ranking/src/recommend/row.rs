@@ -182,11 +182,9 @@ impl<'a> RequestedRow<'a> {
             (RowKind::New | RowKind::Again, _) => Default::default(),
             _ => return learned,
         };
-        learned
-            .0
-            .get_mut(leading as usize)
-            .into_iter()
-            .for_each(|blend| *blend = Blend { weights, ..*blend });
+        if let Some(blend) = learned.0.get_mut(leading as usize) {
+            *blend = Blend { weights, ..*blend };
+        }
         learned
     }
 }

@@ -193,9 +193,10 @@ impl<R: Read> CheckpointReader<'_, R> {
             )?);
         }
         let numbering = ItemNumbering::new(ids.clone());
-        match numbering.item_ids() == ids {
-            true => Ok(numbering),
-            false => Err(CheckpointError::Torn("its items are not in order")),
+        if numbering.item_ids() == ids {
+            Ok(numbering)
+        } else {
+            Err(CheckpointError::Torn("its items are not in order"))
         }
     }
 

@@ -94,9 +94,10 @@ impl FederatedLearning {
             link.call(target, &offer, within).await.ok()
         });
         let taken = join_all(offers).await;
-        match taken.iter().any(Option::is_some) || taken.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::new(ErrorKind::Unavailable, "no other node took the checkpoint")),
+        if taken.iter().any(Option::is_some) || taken.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::new(ErrorKind::Unavailable, "no other node took the checkpoint"))
         }
     }
 

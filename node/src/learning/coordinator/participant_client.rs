@@ -81,14 +81,12 @@ impl ParticipantClient {
         node: &NodeId,
     ) -> Result<Self, ParticipantError> {
         let begun = async {
-            match *node == learning.node {
-                true => {
-                    let (session, numbering) = (setup.session.clone(), setup.numbering.clone());
-                    let participant =
-                        Participant::join_session(learning, session, numbering).await?;
-                    Ok(ParticipantLink::Local(Box::new(participant)))
-                }
-                false => connect_remote(learning, setup, domain, node).await,
+            if *node == learning.node {
+                let (session, numbering) = (setup.session.clone(), setup.numbering.clone());
+                let participant = Participant::join_session(learning, session, numbering).await?;
+                Ok(ParticipantLink::Local(Box::new(participant)))
+            } else {
+                connect_remote(learning, setup, domain, node).await
             }
         };
         let begun = timeout(STEP_TIMEOUT, begun).await.unwrap_or_else(|_| Err(timeout_failure()));

@@ -137,9 +137,10 @@ impl RunCoordinator {
             .flat_map(|group| group.items)
             .any(|(_, count)| count.unlinked_users > 0);
         let floor = self.learning.domain_limits().support_floor().item_min;
-        let mend = match has_unlinked_events {
-            true => "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into(),
-            false => format!("an item needs {floor} adults; record or import more events"),
+        let mend = if has_unlinked_events {
+            "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into()
+        } else {
+            format!("an item needs {floor} adults; record or import more events")
         };
         format!("{circle} has fewer than {least} people with two items to learn from: {mend}")
     }

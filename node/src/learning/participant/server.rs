@@ -176,9 +176,10 @@ async fn receive_items(rx: &mut FrameReceiver, count: u32) -> Result<ItemNumberi
     }
     let numbering = ItemNumbering::new(ids.clone());
     // The sender refers to items by its own numbers, so its order must be the common one.
-    match numbering.item_ids() == ids {
-        true => Ok(numbering),
-        false => Err(invalid_failure("the items are not in order")),
+    if numbering.item_ids() == ids {
+        Ok(numbering)
+    } else {
+        Err(invalid_failure("the items are not in order"))
     }
 }
 

@@ -399,9 +399,12 @@ fn group_status(group: &RaftGroup) -> v1::GroupStatus {
     let membership = metrics.membership_config.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let replication = metrics.replication.clone().unwrap_or_default();
-    let applied = |id: &u64| match *id == metrics.id {
-        true => metrics.last_applied.as_ref().map(|log| log.index),
-        false => replication.get(id).and_then(|log| log.as_ref()).map(|log| log.index),
+    let applied = |id: &u64| {
+        if *id == metrics.id {
+            metrics.last_applied.as_ref().map(|log| log.index)
+        } else {
+            replication.get(id).and_then(|log| log.as_ref()).map(|log| log.index)
+        }
     };
     let last = group.raft().data_metrics().borrow_watched().last_log;
     let staleness_ms = group.staleness().and_then(|age| u64::try_from(age.as_millis()).ok());

@@ -116,9 +116,10 @@ impl ClusterService {
         let own = self.context.identity.node_id();
         let mut peers = view.nodes.keys().filter(|node| **node != own).peekable();
         let has_peers = peers.peek().is_some() || !self.machine.config.seeds.is_empty();
-        let is_heard = match view.nodes.is_empty() {
-            true => !self.peer_statuses.latest_hellos().is_empty(),
-            false => peers.any(|node| self.is_reachable(node)),
+        let is_heard = if view.nodes.is_empty() {
+            !self.peer_statuses.latest_hellos().is_empty()
+        } else {
+            peers.any(|node| self.is_reachable(node))
         };
         let checks = [
             (
@@ -180,15 +181,16 @@ impl ClusterService {
         let (same, others): (Vec<_>, Vec<_>) =
             founded.partition(|(_, hello)| hello.cluster_id == own);
         let (peer, _) = others.first()?;
-        Some(match others.len() > same.len() + 1 {
-            true => NodeProblem::blocking(
+        Some(if others.len() > same.len() + 1 {
+            NodeProblem::blocking(
                 "cluster",
                 "the data directory is another cluster's: start this node with an empty one",
-            ),
-            false => NodeProblem::warning(
+            )
+        } else {
+            NodeProblem::warning(
                 "cluster",
                 format!("{peer} has the data of another cluster: wipe the node that is wrong"),
-            ),
+            )
         })
     }
 
@@ -196,13 +198,14 @@ impl ClusterService {
         let own = self.machine.key_ring.check_values();
         let (epoch, _) =
             hello.epoch_checks.iter().find(|(epoch, check)| own.get(epoch) != Some(check))?;
-        let text = match own.contains_key(epoch) {
-            true => format!(
+        let text = if own.contains_key(epoch) {
+            format!(
                 "the key of epoch {epoch} differs from that of {peer}: put the right file into keys_dir, and restart"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "{peer} has key epoch {epoch}, and this node lacks it: run `bailiwick cluster new-epoch`, or copy its file"
-            ),
+            )
         };
         let is_in_use =
             *epoch <= hello.epoch_in_use && *epoch > self.machine.key_ring.current_epoch();

@@ -212,9 +212,10 @@ impl UserService {
             case.ok_or_else(|| Failure::new(ErrorKind::NotFound, "there is no such case"))?;
         let complaint = self.find_complaint(&case).await?;
         if case.row.answered_ms.is_some() {
-            return match complaint.is_some_and(|stored| stored.answer() != request.answer) {
-                true => Err(Failure::new(ErrorKind::Stale, "this case has its answer already")),
-                false => Ok(self.case_to_proto(case).await),
+            return if complaint.is_some_and(|stored| stored.answer() != request.answer) {
+                Err(Failure::new(ErrorKind::Stale, "this case has its answer already"))
+            } else {
+                Ok(self.case_to_proto(case).await)
             };
         }
         if complaint.is_some() {

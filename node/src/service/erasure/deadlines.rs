@@ -19,9 +19,10 @@ impl ErasureService {
         let (mut done, mut open) =
             (erasures.partition_point(|it| Some(it.log_index) <= known_done), erasures.len());
         while let Some(erasure) = erasures.get(done.midpoint(open)).filter(|_| done < open) {
-            match self.are_members_done(shard, erasure).await {
-                true => done = done.midpoint(open) + 1,
-                false => open = done.midpoint(open),
+            if self.are_members_done(shard, erasure).await {
+                done = done.midpoint(open) + 1
+            } else {
+                open = done.midpoint(open)
             }
         }
         // A member that is away for an hour must not reopen them.

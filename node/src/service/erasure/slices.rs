@@ -68,10 +68,7 @@ impl SliceErasureQueue {
         if let Entry::Occupied(mut entry) = self.0.lock().entry(receipt)
             && entry.get().token == token
         {
-            match left.is_empty() {
-                true => drop(entry.remove()),
-                false => entry.get_mut().domains = left,
-            }
+            if left.is_empty() { drop(entry.remove()) } else { entry.get_mut().domains = left }
         }
     }
 }
@@ -137,9 +134,10 @@ impl ErasureService {
             asked_ms: pending.asked.0,
         };
         let client = self.users.remote_domains.with_timeout(within);
-        match pending.former_homes.contains(domain) {
-            true => client.erase_former_home(domain, request, None).await,
-            false => client.erase_slice(domain, &request).await.then_some(true),
+        if pending.former_homes.contains(domain) {
+            client.erase_former_home(domain, request, None).await
+        } else {
+            client.erase_slice(domain, &request).await.then_some(true)
         }
     }
 

@@ -31,9 +31,10 @@ impl EventService {
         lines: &OrderLines,
     ) -> Result<SortedEvents, Failure> {
         // The group drops an event from before an erasure, and says so.
-        let erased_at = match lines.values().any(|line| line.state() != LineState::New) {
-            true => self.users.read_known(&pending.user())?.erased_at,
-            false => None,
+        let erased_at = if lines.values().any(|line| line.state() != LineState::New) {
+            self.users.read_known(&pending.user())?.erased_at
+        } else {
+            None
         };
         let mut sorted = SortedEvents::default();
         for mut event in pending.events.iter().cloned() {

@@ -101,12 +101,13 @@ impl EventService {
         if !instructions.is_empty() {
             let is_upgraded =
                 pending.shard.group.require_log_version(LogVersion::INSTRUCTIONS).is_ok();
-            match is_upgraded && decision.home_domain.as_ref() == Some(here) {
-                true => add_outcome(
+            if is_upgraded && decision.home_domain.as_ref() == Some(here) {
+                add_outcome(
                     &mut stored.linked,
                     &self.store_instructions(pending, &instructions).await?,
-                ),
-                false => stored.has_lost_instructions = true,
+                )
+            } else {
+                stored.has_lost_instructions = true
             }
         }
         if !has_links && decision.home_domain.as_ref() == Some(here) {

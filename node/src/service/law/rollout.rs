@@ -135,19 +135,17 @@ impl LawRollout {
         let Some((&newest, signature)) = spreading.last_key_value() else { return Ok(()) };
         let (outwaited, has_own_order) =
             (self.find_outwaited(&spreading), self.order.leases.has_own_order());
-        let positions = match has_own_order {
-            true => {
-                let confirm = |node| async move {
-                    self.order.send_notice(node, signature).await.then_some(newest)
-                };
-                join_all(Vec::from_iter(ledger.nodes().keys().map(confirm))).await
-            }
-            false => self
-                .fetch_positions(&ledger, newest)
+        let positions = if has_own_order {
+            let confirm = |node| async move {
+                self.order.send_notice(node, signature).await.then_some(newest)
+            };
+            join_all(Vec::from_iter(ledger.nodes().keys().map(confirm))).await
+        } else {
+            self.fetch_positions(&ledger, newest)
                 .await
                 .into_iter()
                 .map(|(_, position)| position)
-                .collect(),
+                .collect()
         };
         let confirmed = if is_planted(Mutant::SettleEarly) {
             positions.into_iter().max()

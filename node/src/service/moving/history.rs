@@ -109,9 +109,10 @@ impl UserMove<'_> {
             let has_interests = [&page.categories, &page.creators, &page.languages]
                 .iter()
                 .any(|own| !own.is_empty());
-            moved.left_behind.extend(match has_interests && Some(chosen_at) < self.erased_at {
-                true => Some(ERASED),
-                false => self.add_interests(&page, &record, &decision).await?,
+            moved.left_behind.extend(if has_interests && Some(chosen_at) < self.erased_at {
+                Some(ERASED)
+            } else {
+                self.add_interests(&page, &record, &decision).await?
             });
             let select = |rows| {
                 let mut found = MovedHistory::default();

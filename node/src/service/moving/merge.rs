@@ -125,9 +125,10 @@ impl UserService {
             self.users.read_merged(&guest.user).await?,
         );
         // A child's history must not become that of a user who may be an adult.
-        let is_mixed = match guest.facts.is_minor() {
-            true => !account.facts.is_minor(),
-            false => guest.facts.age_band == AgeBand::Adult && account.facts.is_minor(),
+        let is_mixed = if guest.facts.is_minor() {
+            !account.facts.is_minor()
+        } else {
+            guest.facts.age_band == AgeBand::Adult && account.facts.is_minor()
         };
         let problem = if account.user.key == guest.user.key {
             return Err(refuse_guest(

@@ -231,9 +231,10 @@ impl RecommendService {
         let history = build_history(record, &user.blocked, decision.granted_signals);
         let popular = self.popular_items(decision);
         let (catalog, now) = (self.catalog.view(), self.context.now());
-        let disclosure = match decision.location_domain.as_ref() == Some(self.context.domain()) {
-            true => HistoryDisclosure::Named,
-            false => HistoryDisclosure::Hidden,
+        let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
+            HistoryDisclosure::Named
+        } else {
+            HistoryDisclosure::Hidden
         };
         let request = RecommendationInput {
             decision,

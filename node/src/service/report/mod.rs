@@ -71,9 +71,10 @@ impl EventService {
         let first = (today + 1).saturating_sub(request.days.unwrap_or(DAYS_DEFAULT)).max(1);
         let only_row = request.row.as_deref().filter(|row| !row.is_empty()).map(shorten_row_name);
         let terms = ReportTerms { first, today, k_min, only_row };
-        let report = match request.made_up() {
-            true => made_up::simulate_shop(&terms).0,
-            false => self.sum_cells(&shards, &terms).await?,
+        let report = if request.made_up() {
+            made_up::simulate_shop(&terms).0
+        } else {
+            self.sum_cells(&shards, &terms).await?
         };
         let (domain, from, until) =
             (context.domain().to_string(), format_day(first), format_day(today));

@@ -93,9 +93,10 @@ impl UserAccess {
         }
         let user = self.locate_user(caller).await?;
         self.ensure_fresh(&user).await?;
-        match users::read::has_traces(user.shard.group.reader(), &user.key)? {
-            true => Ok(user),
-            false => Err(self.describe_lack_of_domain(caller)),
+        if users::read::has_traces(user.shard.group.reader(), &user.key)? {
+            Ok(user)
+        } else {
+            Err(self.describe_lack_of_domain(caller))
         }
     }
 
@@ -153,11 +154,10 @@ impl UserAccess {
         let words = match (law.home.resolution.as_pack(), &law.home.domain) {
             (Some(pack), Some(domain)) => {
                 let (pack, here) = (pack.pack(), self.context.domain());
-                let other_way = match law.home.reach.contains(here) {
-                    true => {
-                        format!(", or host the place with `bailiwick policy draft --host {pack}`")
-                    }
-                    false => format!(", since the pack allows no transfer to {here}"),
+                let other_way = if law.home.reach.contains(here) {
+                    format!(", or host the place with `bailiwick policy draft --host {pack}`")
+                } else {
+                    format!(", since the pack allows no transfer to {here}")
                 };
                 format!(
                     "nothing is kept for {pack}: this cluster lacks its domain {domain}; add that domain{other_way}"

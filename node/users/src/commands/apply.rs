@@ -252,9 +252,12 @@ fn put_consent(
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;
     let before = before.unwrap_or_default();
     let after = before.apply_patch(&patch, batch.log_index(), batch.log_version(), now)?;
-    let to_row = |state: &ConsentState| match has_times {
-        true => state.to_row(),
-        false => ConsentRow { answered_ms: Vec::new(), ..state.to_row() },
+    let to_row = |state: &ConsentState| {
+        if has_times {
+            state.to_row()
+        } else {
+            ConsentRow { answered_ms: Vec::new(), ..state.to_row() }
+        }
     };
     if to_row(&after) != to_row(&before) {
         writer.put_consent(batch, to_row(&after))?;

@@ -70,11 +70,10 @@ pub(super) fn check_room_for_events(
         let sample = (Bound::Included(from.as_slice()), Bound::Excluded(to.as_slice()));
         reader.scan_range(sample, SAMPLED_EVENTS_MAX).map_err(UserReadError::from)
     });
-    match rows?.len() + buckets?.len() < SAMPLED_EVENTS_MAX {
-        true => Ok(()),
-        false => {
-            let reason = format!("about {EVENTS_MAX} events are stored, no more fit");
-            Err(CommandRefusal::limit_exceeded(reason).into())
-        }
+    if rows?.len() + buckets?.len() < SAMPLED_EVENTS_MAX {
+        Ok(())
+    } else {
+        let reason = format!("about {EVENTS_MAX} events are stored, no more fit");
+        Err(CommandRefusal::limit_exceeded(reason).into())
     }
 }

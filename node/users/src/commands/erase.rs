@@ -57,9 +57,10 @@ pub(crate) fn apply(
     let previous =
         ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
     previous.check_not_erased_since(asked_at)?;
-    let previous = match batch.log_version() >= LogVersion::REPEATED_ERASURES {
-        true => previous,
-        false => ErasureRecord::default(),
+    let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
+        previous
+    } else {
+        ErasureRecord::default()
     };
     let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
     let tombstone = PendingTombstone::new(

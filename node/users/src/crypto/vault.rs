@@ -50,9 +50,10 @@ async fn describe_refusal(answer: reqwest::Response) -> String {
         let words = reason.split_whitespace().flat_map(|word| word.chars().chain([' ']));
         words.filter(|letter| !letter.is_control()).take(REASON_CHARS_MAX).collect::<String>()
     });
-    let usual = match status.is_redirection() {
-        true => "it is a standby, so name the active Vault in vault.address",
-        false => "check that it is unsealed, and that the token lives and may use the key",
+    let usual = if status.is_redirection() {
+        "it is a standby, so name the active Vault in vault.address"
+    } else {
+        "check that it is unsealed, and that the token lives and may use the key"
     };
     match reason {
         Some(reason) if status == reqwest::StatusCode::BAD_REQUEST => {

@@ -91,9 +91,10 @@ impl<'a> ChainPrefix<'a> {
                 is_synced(frame) && split_frame(before, frame).is_some()
             })
         };
-        match (0..rest.len()).any(is_followed) {
-            true => Err(ChainError::BrokenChain { path: path.to_owned(), offset: valid_len }),
-            false => Ok(Some(Self { bodies, hash, valid_len, synced_len })),
+        if (0..rest.len()).any(is_followed) {
+            Err(ChainError::BrokenChain { path: path.to_owned(), offset: valid_len })
+        } else {
+            Ok(Some(Self { bodies, hash, valid_len, synced_len }))
         }
     }
 }

@@ -219,13 +219,14 @@ pub fn copy_rows(
     for RowRange { from, to } in ranges {
         let mut reached = from.clone();
         while reached < to && bytes < bytes_max {
-            let rows = match to.strip_suffix(&[0]) == Some(&reached[..]) {
-                true => Vec::from_iter(
+            let rows = if to.strip_suffix(&[0]) == Some(&reached[..]) {
+                Vec::from_iter(
                     replica
                         .get(&reached)?
                         .map(|value| KeyValue { key: reached.clone().into(), value }),
-                ),
-                false => replica.scan_range(to_bounds(&reached, &to), ROWS_AT_ONCE)?,
+                )
+            } else {
+                replica.scan_range(to_bounds(&reached, &to), ROWS_AT_ONCE)?
             };
             let mut is_whole = rows.len() < ROWS_AT_ONCE;
             for KeyValue { key, value } in rows {

@@ -9,11 +9,10 @@ use crate::console::text::{capitalize, format_time, reveal_controls};
 use crate::layout::render_file;
 
 pub(super) fn describe_progress(erasure: &v1::Erasure) -> String {
-    match erasure.done {
-        true => "The erasure is complete.".to_owned(),
-        false => {
-            format!("Copies in files remain for now. All must be gone by {:.10}.", erasure.due_at())
-        }
+    if erasure.done {
+        "The erasure is complete.".to_owned()
+    } else {
+        format!("Copies in files remain for now. All must be gone by {:.10}.", erasure.due_at())
     }
 }
 

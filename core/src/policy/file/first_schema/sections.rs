@@ -156,10 +156,7 @@ fn parse_log_retention(value: &DeValue<'_>) -> Result<u32, String> {
         [min, max] => (day(min)?, day(max)?),
         _ => return Err("expected two numbers, [min, max] in days".to_owned()),
     };
-    match max < min {
-        true => Err(format!("[{min}, {max}] is empty")),
-        false => Ok(min),
-    }
+    if max < min { Err(format!("[{min}, {max}] is empty")) } else { Ok(min) }
 }
 
 fn parse_ranking(

@@ -179,9 +179,10 @@ impl CircleChange<'_> {
         change: impl FnMut(&mut DomainLearning) -> ChangeResult,
     ) -> ChangeResult {
         let proposer = self.proposer.to_string();
-        match self.own_row()?.run.as_ref().is_some_and(|run| run.coordinator == proposer) {
-            true => self.change_circle(change),
-            false => Err(format!("{proposer} does not coordinate the run")),
+        if self.own_row()?.run.as_ref().is_some_and(|run| run.coordinator == proposer) {
+            self.change_circle(change)
+        } else {
+            Err(format!("{proposer} does not coordinate the run"))
         }
     }
 
@@ -205,9 +206,10 @@ impl CircleChange<'_> {
         let fail = |row: &mut DomainLearning| {
             runs::require_running(row, &stop.run).map(|run| runs::fail_run(run, &stop.why, at_ms))
         };
-        match self.own_row()?.run.as_ref().is_some_and(is_training) {
-            true => self.change_circle(fail),
-            false => fail(self.own_row()?),
+        if self.own_row()?.run.as_ref().is_some_and(is_training) {
+            self.change_circle(fail)
+        } else {
+            fail(self.own_row()?)
         }
     }
 
@@ -223,9 +225,10 @@ impl CircleChange<'_> {
             ..runs::take_candidate(row, &adopt.run, at_ms)?
         };
         let models = row.models.get_or_insert_default();
-        match adopt.waits {
-            true => models.waiting = Some(manifest),
-            false => models::activate_model(models, manifest),
+        if adopt.waits {
+            models.waiting = Some(manifest)
+        } else {
+            models::activate_model(models, manifest)
         }
         Ok(())
     }

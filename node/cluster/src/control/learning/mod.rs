@@ -24,9 +24,10 @@ type ChangeResult = Result<(), String>;
 const WHY_BYTES_MAX: usize = 512;
 
 fn check_text(why: &str) -> ChangeResult {
-    match why.len() > WHY_BYTES_MAX {
-        true => Err(format!("why has {} bytes, at most {WHY_BYTES_MAX}", why.len())),
-        false => Ok(()),
+    if why.len() > WHY_BYTES_MAX {
+        Err(format!("why has {} bytes, at most {WHY_BYTES_MAX}", why.len()))
+    } else {
+        Ok(())
     }
 }
 

@@ -181,9 +181,10 @@ impl MembershipKeeper {
 
     fn describe_node(&self, node: &NodeRecord, raft_id: RaftId) -> TargetNode {
         let read = |hello: &Hello, _| (log_version_of(hello), hello.holds_upgrade);
-        let stated = match node.site.node_id() == self.own.node_id() {
-            true => Some((self.own.log_version, self.upgrade.is_held())),
-            false => self.statuses.read_hello(&node.site.node_id(), read),
+        let stated = if node.site.node_id() == self.own.node_id() {
+            Some((self.own.log_version, self.upgrade.is_held()))
+        } else {
+            self.statuses.read_hello(&node.site.node_id(), read)
         };
         TargetNode {
             raft_id,
@@ -298,9 +299,10 @@ fn plan_change(
         .map(|(id, _)| *id)
         .filter(|id| !voting.contains(id))
         .collect();
-    match gone.is_empty() {
-        true => raise_log_version(wanted, now),
-        false => Some(MembershipChange::RemoveMembers(gone)),
+    if gone.is_empty() {
+        raise_log_version(wanted, now)
+    } else {
+        Some(MembershipChange::RemoveMembers(gone))
     }
 }
 

@@ -182,9 +182,10 @@ pub(super) struct InterestSource<'a> {
 impl InterestSource<'_> {
     /// Returns the number of newest items to search. Categories alone need none, because they have an index.
     fn newest_items_max(&self) -> usize {
-        match self.interests.creators.is_empty() && self.interests.languages.is_empty() {
-            true => 0,
-            false => INTEREST_ITEMS_MAX,
+        if self.interests.creators.is_empty() && self.interests.languages.is_empty() {
+            0
+        } else {
+            INTEREST_ITEMS_MAX
         }
     }
 

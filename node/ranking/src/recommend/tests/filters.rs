@@ -71,9 +71,10 @@ fn any_wish() -> impl Strategy<Value = Wish> {
 
 impl Product {
     fn to_change(&self, number: u32) -> Value {
-        let price = match self.has_price_as_text {
-            true => json!(self.price.map(|price| price.to_string())),
-            false => json!(self.price),
+        let price = if self.has_price_as_text {
+            json!(self.price.map(|price| price.to_string()))
+        } else {
+            json!(self.price)
         };
         json!({"item": name(number).as_str(), "category": [self.category], "available": self.is_available,
                "attributes": {"price": price, "tags": self.tags}})
