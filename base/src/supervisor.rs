@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -156,7 +157,7 @@ impl TaskSupervisor {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.spawn_tracked(name.into(), future)
+        self.spawn_tracked(name.into(), Box::pin(future))
     }
 
     /// Starts a task that may be dropped at any await point. It is dropped when the token is cancelled.
@@ -170,7 +171,10 @@ impl TaskSupervisor {
         F::Output: Send + 'static,
     {
         let token = self.cancellation_token();
-        self.spawn_tracked(name.into(), async move { token.run_until_cancelled(future).await })
+        self.spawn_tracked(
+            name.into(),
+            Box::pin(async move { token.run_until_cancelled(future).await }),
+        )
     }
 
     /// Runs blocking work on a thread of its own.
@@ -261,11 +265,12 @@ impl TaskSupervisor {
         names
     }
 
-    fn spawn_tracked<F>(&self, name: Cow<'static, str>, future: F) -> TaskHandle<F::Output>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
+    /// Takes a boxed future, so that tokio's code for a task is compiled once for each type of result.
+    fn spawn_tracked<T: Send + 'static>(
+        &self,
+        name: Cow<'static, str>,
+        future: BoxFuture<'static, T>,
+    ) -> TaskHandle<T> {
         let id = self.register_task(&name);
         let guard = TaskGuard { supervisor: self.clone(), id };
         let tracked = self.0.tracker.track_future(async move {

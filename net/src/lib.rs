@@ -6,6 +6,7 @@
 
 pub mod certificates;
 pub mod error;
+mod failures;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 pub mod grpc;

@@ -85,8 +85,7 @@ impl BlobTransfer {
         let request_bytes = request_bytes
             .ok_or_else(|| Failure::new(ErrorKind::Invalid, "no file is requested"))?;
         let request = ModelRequest::decode(request_bytes);
-        let request =
-            request.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
+        let request = request.map_err(Failure::invalid)?;
         let content = BlobId::from_parts(&request.sha256, 0);
         let content =
             content.ok_or_else(|| Failure::new(ErrorKind::Invalid, "a hash has 32 bytes"))?;
@@ -172,24 +171,21 @@ impl BlobTransfer {
         let request = ModelRequest { format: FORMAT, sha256: content.sha256.to_vec() };
         tx.send(&request).await.map_err(Failure::unavailable)?;
         let into = Arc::clone(store);
-        let mut writer = self.run_blocking(move || into.open_writer(content)).await?;
+        let mut writer =
+            self.offload.run(move || into.open_writer(content)).await.map_err(Failure::broken)?;
         loop {
             let part = timeout(CHUNK_TIMEOUT, rx.recv()).await;
             let part = part.map_err(|_| Failure::unavailable("the peer sends nothing"))?;
             let Some(part) = part.map_err(Failure::unavailable)? else { break };
             let part = ModelPart::decode(part).map_err(Failure::broken)?;
-            writer = self.run_blocking(move || write_chunk(writer, &part.bytes)).await?;
+            writer = self
+                .offload
+                .run(move || write_chunk(writer, &part.bytes))
+                .await
+                .map_err(Failure::broken)?;
         }
         tx.finish();
-        self.run_blocking(move || writer.finish()).await
-    }
-
-    /// Runs work that blocks on the disk.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, Failure> {
-        self.offload.call(work).await.map_err(Failure::broken)?.map_err(Failure::broken)
+        self.offload.run(move || writer.finish()).await.map_err(Failure::broken)
     }
 }
 

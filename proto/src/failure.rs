@@ -33,6 +33,12 @@ impl Failure {
         Self::new(ErrorKind::Broken, error.to_string())
     }
 
+    /// Creates a failure of kind `invalid` with the text of `error`.
+    #[must_use]
+    pub fn invalid(error: impl Display) -> Self {
+        Self::new(ErrorKind::Invalid, error.to_string())
+    }
+
     /// Creates a failure of kind `unavailable` with the text of `error`.
     #[must_use]
     pub fn unavailable(error: impl Display) -> Self {

@@ -38,7 +38,7 @@ impl From<BodyError> for Failure {
         match error {
             BodyError::NoRoom => Self::new(ErrorKind::Overloaded, error.to_string())
                 .with_retry_after(OVERLOADED_RETRY_DELAY),
-            _ => Self::new(ErrorKind::Invalid, error.to_string()),
+            _ => Self::invalid(error),
         }
     }
 }

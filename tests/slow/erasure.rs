@@ -43,7 +43,7 @@ fn search_files(dir: &Path, word: &[u8]) -> Vec<(PathBuf, Vec<u8>)> {
 fn find_wrapped_key(cluster: &Cluster, subject: &str) -> Vec<u8> {
     let secret = fs::read(cluster.layout().pki_dir().join("eu/keys/row.key")).unwrap();
     let secret = DomainSecret::new(&SecretKey::new(secret.try_into().unwrap()));
-    let user = secret.user_key(0, &"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
+    let user = secret.user_key(&"bailiwick-dev".parse().unwrap(), &subject.parse().unwrap());
     let found =
         search_files(&cluster.state_dir(), &[&[0x0a, 32], &user.as_bytes()[..], &[0x12]].concat());
     WrappedKey::decode_length_delimited(&found[0].1[..]).unwrap().sealed

@@ -1,7 +1,5 @@
 //! The item data that ranking reads.
 
-use std::collections::BTreeSet;
-
 use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 

@@ -72,8 +72,7 @@ impl StreamDispatcher {
         let first = tokio::time::timeout(HEADER_TIMEOUT, source.recv(wire::HEADER_BYTES_MAX)).await;
         let Ok(Ok(Some(Frame { kind: FrameKind::Header, body }))) = first else { return Err(None) };
         context.activity.record_received(&body);
-        let header = StreamHeader::decode(body)
-            .map_err(|error| Some(Failure::new(ErrorKind::Invalid, error.to_string())))?;
+        let header = StreamHeader::decode(body).map_err(|error| Some(Failure::invalid(error)))?;
         let refused = self.authorize(&header, context).err();
         match refused {
             None => Ok(header),
@@ -177,9 +176,7 @@ async fn read_call_body(
             Ok(body)
         }
         Ok(_) => Err(Failure::new(ErrorKind::Invalid, "a call without a message")),
-        Err(disconnect @ Disconnect::TooLarge { .. }) => {
-            Err(Failure::new(ErrorKind::Invalid, disconnect.to_string()))
-        }
+        Err(disconnect @ Disconnect::TooLarge { .. }) => Err(Failure::invalid(disconnect)),
         Err(disconnect) => Err(Failure::new(ErrorKind::Unavailable, disconnect.to_string())),
     }
 }

@@ -24,7 +24,6 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 
 pub use self::reader::BackupReader;
@@ -140,6 +139,6 @@ impl BackupError {
 
 impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
-        Self::new(ErrorKind::Broken, error.to_string())
+        Self::broken(error)
     }
 }

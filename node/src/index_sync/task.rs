@@ -312,11 +312,7 @@ async fn propose_generation(
     let command = signer.add_proof(group.id(), command.encode_to_vec(), "the builder of the index");
     let done = group.propose_locally(command.into(), PUBLISH_TIMEOUT).await?;
     let outcome = CatalogOutcome::decode(done.outcome);
-    match outcome
-        .map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?
-        .refused
-        .as_str()
-    {
+    match outcome.map_err(Failure::broken)?.refused.as_str() {
         "" => Ok(()),
         why => Err(Failure::new(ErrorKind::Stale, why)),
     }

@@ -199,8 +199,7 @@ impl FederatedLearning {
     /// Returns the key made for the caller's domain, as its certificate names it. No caller gets another key.
     fn answer_key_request(&self, from: &VerifiedPeer, body: Bytes) -> Result<RpcReply, Failure> {
         let request = LearnKeyRequest::decode(body);
-        let request =
-            request.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
+        let request = request.map_err(Failure::invalid)?;
         let offered = self.key_offers.0.lock();
         let session: Option<SessionId> = request.session.try_into().ok();
         let keys = session.and_then(|session| offered.get(&session));
@@ -219,8 +218,7 @@ impl FederatedLearning {
         domain: &DomainId,
         node: &NodeId,
     ) -> Result<Vec<u8>, Failure> {
-        let link = self.mesh.get_or_dial(node).await;
-        let link = link.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+        let link = self.mesh.get_or_dial(node).await?;
         if link.peer().domain() != domain {
             let words = format!("{node} does not stand in {domain}");
             return Err(Failure::new(ErrorKind::Refused, words));
@@ -228,10 +226,9 @@ impl FederatedLearning {
         let request = LearnKeyRequest { format: FORMAT, session: session.to_vec() };
         let answer = link
             .call(RpcTarget::without_group(RpcMethod::LearningKey), &request, CALL_TIMEOUT)
-            .await;
-        let answer = answer.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+            .await?;
         let key = LearnKey::decode(answer);
-        Ok(key.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?.public)
+        Ok(key.map_err(Failure::invalid)?.public)
     }
 
     fn report_serving(&self) -> Serving {

@@ -55,8 +55,7 @@ impl FederatedLearning {
         from: &VerifiedPeer,
         body: Bytes,
     ) -> Result<RpcReply, Failure> {
-        let offer = ModelOffer::decode(body);
-        let offer = offer.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
+        let offer = ModelOffer::decode(body).map_err(Failure::invalid)?;
         let run = self.require_coordinator(from, &offer.run).await?;
         let ModelOffer { sha256, length, .. } = offer;
         self.models.expect_file(&run.run, &sha256);

@@ -41,7 +41,7 @@ pub struct OperatorService {
 
 /// Operators may read the paths and reasons of their own node.
 pub(super) fn to_failure(error: impl Display) -> Failure {
-    Failure::new(ErrorKind::Invalid, error.to_string())
+    Failure::invalid(error)
 }
 
 pub(super) fn caller_of<T>(request: &Request<T>) -> Result<&PeerInfo, Failure> {

@@ -4,7 +4,7 @@ use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
-use bailiwick_node_users::crypto::{DEFAULT_TENANT, UserDigest};
+use bailiwick_node_users::crypto::UserDigest;
 use bailiwick_node_users::{StoredRequestFacts, UserClaim};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
@@ -88,8 +88,7 @@ impl VerifiedCaller {
     /// The user and the app that a consent receipt of this caller must name.
     pub(super) fn receipt_subject(&self) -> Option<(UserDigest, &str)> {
         let verified = self.verified.as_ref().filter(|_| self.wants_receipt)?;
-        let digest =
-            UserDigest::from_identity(DEFAULT_TENANT, &verified.issuer, verified.user_subject());
+        let digest = UserDigest::from_identity(&verified.issuer, verified.user_subject());
         Some((digest, &verified.app.azp))
     }
 

@@ -161,8 +161,7 @@ impl CatalogService {
         let command = self.signer.add_proof(group.id(), command.encode_to_vec(), allowed_by);
         let committed =
             group.propose(command.into(), self.context.time_limits.write_timeout * 2).await?;
-        let outcome = CatalogOutcome::decode(committed.outcome.clone())
-            .map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+        let outcome = CatalogOutcome::decode(committed.outcome.clone()).map_err(Failure::broken)?;
         match outcome.refused.as_str() {
             "" => Ok((committed, outcome)),
             why if has_shared_keys && why == LedgerRefusal::WrongSignature.to_string() => {

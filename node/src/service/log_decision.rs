@@ -49,8 +49,7 @@ impl UserAccess {
         decision: &Decision,
     ) -> Result<(), Failure> {
         let mut id = [0; 16];
-        let drawn = self.context.entropy.fill(&mut id);
-        drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+        self.context.entropy.fill(&mut id)?;
         let subject = DecisionSubject { operation, user, home, location };
         self.write_decision(subject, facts, decision, (id, Vec::new())).map(drop)
     }

@@ -19,7 +19,7 @@ use crate::learning::FederatedLearning;
 use crate::shards::answer_rows;
 
 fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
-    M::decode(body).map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))
+    M::decode(body).map_err(Failure::invalid)
 }
 
 fn unknown_method_failure(kind: &str, method: RpcMethod) -> Failure {

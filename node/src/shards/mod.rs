@@ -23,7 +23,7 @@ pub use self::access::GroupAccess;
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users as users;
-use bailiwick_node_users::crypto::{DEFAULT_TENANT, DomainSecret, UserKey};
+use bailiwick_node_users::crypto::{DomainSecret, UserKey};
 use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher, UserRecord};
 
 /// One users group as one request sees it, with its cipher and its commands. Clones share the rows that were fetched.
@@ -58,7 +58,7 @@ impl UserShards {
     /// Returns the pseudonymous key of a user in this domain.
     #[must_use]
     pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
-        self.secret.user_key(DEFAULT_TENANT, issuer, subject)
+        self.secret.user_key(issuer, subject)
     }
 
     /// Returns the id of the receipt for an erasure that the user requested at `asked`.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
 use bailiwick_net::Mesh;
@@ -128,7 +127,7 @@ impl ReplicaHost {
                 check_command_version(command, has_begun.then(|| state.log_version()))?;
             }
             let checked = gate.check_command(&id, command);
-            checked.map_err(|fault| Failure::new(ErrorKind::Invalid, fault.to_string()))
+            checked.map_err(Failure::invalid)
         })
     }
 

@@ -17,7 +17,7 @@ use bailiwick_raft::types::LogVersion;
 use tokio::time::{Instant, sleep};
 
 use super::retention::RetentionRules;
-use super::{SCAN_GAP_MS_MAX, Upkeep, broken, count_trace_days, find_clock_jump};
+use super::{SCAN_GAP_MS_MAX, Upkeep, count_trace_days, find_clock_jump};
 use crate::service::UserShard;
 
 const SCANNED_USERS_PER_STEP: usize = 1024;
@@ -102,8 +102,12 @@ impl Upkeep {
                 sleep(began.elapsed() * REST_FACTOR).await;
             }
             for due in step.due.iter_mut().filter(|due| due.is_covered) {
-                let guest =
-                    due.row_key.as_slice().try_into().map(UserKey::from_bytes).map_err(broken)?;
+                let guest = due
+                    .row_key
+                    .as_slice()
+                    .try_into()
+                    .map(UserKey::from_bytes)
+                    .map_err(Failure::broken)?;
                 due.is_covered =
                     self.parts.users.is_covered_by_account(guest).await.unwrap_or(false);
             }
@@ -165,7 +169,7 @@ impl Upkeep {
             Ok(user.is_due(limits).then(|| (limits, user.is_unused_guest(limits))))
         };
         for _ in 0..SCANNED_USERS_PER_STEP {
-            let Some((user, limits)) = scan.read_next(&mut judge).map_err(broken)? else {
+            let Some((user, limits)) = scan.read_next(&mut judge).map_err(Failure::broken)? else {
                 scan.after = None;
                 break;
             };

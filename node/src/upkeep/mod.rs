@@ -63,10 +63,6 @@ pub(crate) fn find_clock_jump(group: &RowReader, now: UnixMillis) -> Option<i64>
     (gap_ms > SCAN_GAP_MS_MAX).then_some(gap_ms / DAY_MS)
 }
 
-fn broken(error: impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Broken, error.to_string())
-}
-
 impl Upkeep {
     fn now(&self) -> UnixMillis {
         (self.parts.context.clock)()
@@ -88,7 +84,7 @@ impl Upkeep {
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let upkeep = Arc::clone(self);
-        self.parts.learning.offload.call(move || work(&upkeep)).await.map_err(broken)?
+        self.parts.learning.offload.call(move || work(&upkeep)).await.map_err(Failure::broken)?
     }
 
     /// Tells the operator of a failure until the work succeeds, and waits for the next look.

@@ -21,7 +21,7 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
 
-use super::{Upkeep, broken, find_clock_jump};
+use super::{Upkeep, find_clock_jump};
 use crate::shards::UserShard;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -57,7 +57,7 @@ pub(crate) async fn take_snapshot(group: &RaftGroup) -> Result<Option<u64>, Fail
         && before < wanted
     {
         if machine.declined_snapshots() > declined {
-            return Err(broken(format!(
+            return Err(Failure::broken(format!(
                 "the disk has no room for a snapshot of {}: make room, or enlarge it",
                 group.id()
             )));
@@ -94,7 +94,7 @@ impl Upkeep {
         let (began, expiry) = (self.now(), self.find_log_expiry().await);
         let dir = self.dir.path().join(DECISIONS_DIR);
         self.run_blocking(move |_| {
-            expiry.map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(broken)
+            expiry.map_or(Ok(()), |expiry| remove_expired(&dir, expiry)).map_err(Failure::broken)
         })
         .await?;
         let shards = self.parts.users.shards().list();
@@ -145,7 +145,7 @@ impl Upkeep {
         self.run_blocking(move |upkeep| {
             let is_clean = upkeep.remove_leftovers(pace)?;
             mark.indexes.retain(|_, _| is_clean);
-            upkeep.status().store_clean_mark(mark).map_err(broken)
+            upkeep.status().store_clean_mark(mark).map_err(Failure::broken)
         })
         .await?;
         if pace == RewritePace::Now {
@@ -194,14 +194,14 @@ impl Upkeep {
         let needed = self.log.count_live_bytes().min(machine.config.log_segment_bytes)
             + LogReserve::default().bytes();
         if machine.measure_disk().is_some_and(|disk| disk.free_bytes < needed) {
-            return Err(broken(format!(
+            return Err(Failure::broken(format!(
                 "the rewrite of the log needs {} MiB: make room, or enlarge the disk",
                 needed >> 20
             )));
         }
         // The entries of a group that is just leaving must not be carried into the new segments.
         let turn = machine.stays.change_lock.lock().await;
-        self.log.begin_rewrite().map_err(broken)?;
+        self.log.begin_rewrite().map_err(Failure::broken)?;
         drop(turn);
         wait_until("the log", || !self.log.is_rewriting()).await
     }
@@ -221,12 +221,12 @@ impl Upkeep {
         if let Some(last_copy) =
             due.iter().find(|path| !has_copies && !path.ends_with("state.former"))
         {
-            return Err(broken(format!(
+            return Err(Failure::broken(format!(
                 "{} may be the last copy of some data, and erasures wait for it: move it away",
                 last_copy.display()
             )));
         }
-        due.iter().try_for_each(|path| remove_tree(path)).map_err(broken)?;
+        due.iter().try_for_each(|path| remove_tree(path)).map_err(Failure::broken)?;
         Ok(kept.is_empty())
     }
 

@@ -2,6 +2,7 @@
 
 use bailiwick_proto::failure::Failure;
 
+use crate::crypto::SealError;
 use crate::event_buffer::BufferError;
 use crate::training::TrainingDataError;
 use crate::{CommandBuildError, CommandRefusal, UserReadError};
@@ -21,6 +22,12 @@ impl From<CommandBuildError> for Failure {
 impl From<CommandRefusal> for Failure {
     fn from(refused: CommandRefusal) -> Self {
         Self::new(refused.kind(), refused.reason)
+    }
+}
+
+impl From<SealError> for Failure {
+    fn from(error: SealError) -> Self {
+        Self::new(error.kind(), error.to_string())
     }
 }
 

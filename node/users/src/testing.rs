@@ -14,7 +14,7 @@ use super::{
     CommandBuilder, CommandOutcome, CommandRefusal, CountingPolicy, ItemPopularity, RowCipher,
     UserEvent, UserRecord, UsersMachine, read,
 };
-use crate::crypto::{DEFAULT_TENANT, DomainSecret, KekRing, SecretKey, UserKey};
+use crate::crypto::{DomainSecret, KekRing, SecretKey, UserKey};
 use crate::read::RowReader;
 
 /// The time at which the tests take place: the start of day 20,000.
@@ -40,7 +40,7 @@ pub(crate) fn test_builder(cipher: Arc<RowCipher>) -> CommandBuilder {
 /// Returns the key of a user in the tests' domain.
 pub(crate) fn test_user_key(subject: &str) -> UserKey {
     let secret = DomainSecret::new(&SecretKey::new([2; 32]));
-    secret.user_key(DEFAULT_TENANT, &"https://id".parse().unwrap(), &subject.parse().unwrap())
+    secret.user_key(&"https://id".parse().unwrap(), &subject.parse().unwrap())
 }
 
 /// Returns an event at [`NOW`].

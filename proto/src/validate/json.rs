@@ -36,7 +36,7 @@ pub fn read_json<T: DeserializeOwned + Serialize>(text: &[u8]) -> ValidationResu
         failure
     })?;
     let whole = json.end();
-    whole.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
+    whole.map_err(Failure::invalid)?;
     match unknown {
         None => Ok(found),
         Some(path) => Err(path.refuse_in(&found)),

@@ -1,9 +1,11 @@
 //! The executor for a group's blocking work, and the errors of opening a group.
 
+use std::any::Any;
 use std::io;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
+use tokio::task::JoinHandle;
 
 use crate::store::error::StoreError;
 use crate::types::MembershipRefusal;
@@ -19,7 +21,8 @@ pub enum BlockingExecutor {
 }
 
 impl BlockingExecutor {
-    pub(crate) async fn run<T: Send + 'static>(
+    /// Runs work on a store. The error is the store's, or a panic of `work`.
+    pub async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
     ) -> io::Result<T> {
@@ -32,11 +35,20 @@ impl BlockingExecutor {
         self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        match self {
-            Self::Inline => Ok(work()),
-            Self::Pool => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
+        if self == Self::Inline {
+            return Ok(work());
         }
+        let done =
+            spawn_erased(Box::new(move || Box::new(work()))).await.map_err(io::Error::other)?;
+        done.downcast().map(|done| *done).map_err(|_| io::Error::other("work changed its type"))
     }
+}
+
+type AnyResult = Box<dyn Any + Send>;
+
+/// Spawns work of any type, so that tokio's code for a task is compiled once, and not for each closure.
+fn spawn_erased(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    tokio::task::spawn_blocking(work)
 }
 
 /// The reason why a group's state machine can't be opened.

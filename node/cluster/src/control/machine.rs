@@ -10,7 +10,7 @@ use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
-    ControlCommand, ControlOutcome, ControlRow, DomainStatement, MachineChange, SetClusterVersion,
+    ControlCommand, ControlOutcome, DomainStatement, MachineChange, SetClusterVersion,
     StatementBody,
 };
 use bailiwick_raft::mutant::{Mutant, is_planted};

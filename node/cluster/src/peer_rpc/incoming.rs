@@ -70,10 +70,6 @@ pub struct PeerRpcHandler {
     pub on_hello: OnHello,
 }
 
-fn invalid_failure(error: &impl std::fmt::Display) -> Failure {
-    Failure::new(ErrorKind::Invalid, error.to_string())
-}
-
 fn codec_failure(error: CodecError) -> Failure {
     Failure::new(error.kind(), error.to_string())
 }
@@ -116,7 +112,7 @@ impl PeerRpcHandler {
         target: &RpcTarget,
     ) -> Result<GroupEntrance, Failure> {
         let id =
-            target.group.as_ref().ok_or_else(|| invalid_failure(&"the request names no group"))?;
+            target.group.as_ref().ok_or_else(|| Failure::invalid("the request names no group"))?;
         let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
         let (groups, group) = (self.groups.clone(), self.groups.get(id).ok_or_else(missing)?);
         let cluster_id = self.statuses.read_hello(&from.node_id(), |hello, _| hello.cluster_id);
@@ -133,8 +129,7 @@ impl PeerRpcHandler {
         let entrance = self.find_entrance(from, &target)?;
         let group = &entrance.group;
         let raft = group.raft();
-        let broken =
-            |error: &dyn std::fmt::Display| Failure::new(ErrorKind::Broken, error.to_string());
+        let broken = |error: &dyn std::fmt::Display| Failure::broken(error);
         if !matches!(target.method, RpcMethod::Propose | RpcMethod::ReadIndex) {
             check_target(group, &body)?;
         }
@@ -164,7 +159,7 @@ impl PeerRpcHandler {
             }
             RpcMethod::Propose => self.handle_proposal(from, group, body).await?,
             RpcMethod::ReadIndex => handle_read_index(group, body).await?,
-            _ => return Err(invalid_failure(&"this method takes no calls")),
+            _ => return Err(Failure::invalid("this method takes no calls")),
         };
         Ok(GroupFrame::new_reply(group.id(), bytes))
     }
@@ -175,7 +170,7 @@ impl PeerRpcHandler {
         group: &RaftGroup,
         body: Bytes,
     ) -> Result<Bytes, Failure> {
-        let propose = Propose::decode(body).map_err(|error| invalid_failure(&error))?;
+        let propose = Propose::decode(body).map_err(Failure::invalid)?;
         self.gate.check_proposal(
             group.id(),
             &from.identity().to_node_location(),
@@ -206,8 +201,7 @@ impl PeerRpcHandler {
         let requests = stream::iter([first]).chain(rest);
         let mut results = Box::pin(group.raft().stream_append(Box::pin(requests)));
         while let Some(result) = results.next().await {
-            let result =
-                result.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+            let result = result.map_err(Failure::broken)?;
             let frame = GroupFrame::new(group.id(), result.encode());
             if frame.send(&mut tx).await.is_err() {
                 return Ok(());
@@ -229,7 +223,7 @@ impl PeerRpcHandler {
         let installed = self.install_snapshot(entrance, rx).await;
         group.note_snapshot_end(&from.node_id(), installed.as_ref().err());
         let frame = GroupFrame::new(group.id(), installed?);
-        frame.send(tx).await.map_err(|error| Failure::new(error.kind(), error.to_string()))
+        frame.send(tx).await.map_err(Failure::from)
     }
 
     /// Receives a snapshot, checks it and installs it. Returns Raft's answer.
@@ -239,7 +233,7 @@ impl PeerRpcHandler {
         mut rx: FrameReceiver,
     ) -> Result<Bytes, Failure> {
         let group = &Arc::clone(&entrance.group);
-        let short = || invalid_failure(&"the transfer ended early");
+        let short = || Failure::invalid("the transfer ended early");
         let vote = receive_frame(&mut rx).await?.ok_or_else(short)?;
         check_target(group, &vote)?;
         let vote = Vote::decode(vote).map_err(codec_failure)?;
@@ -248,9 +242,9 @@ impl PeerRpcHandler {
             .map_err(codec_failure)?;
         let header = receive_frame(&mut rx).await?.ok_or_else(short)?;
         let header = self.gate.open_snapshot_header(group, &entrance.from, &meta, &header)?;
-        let header = SnapshotHeader::decode(header).map_err(|error| invalid_failure(&error))?;
+        let header = SnapshotHeader::decode(header).map_err(Failure::invalid)?;
         let sha256 =
-            header.sha256.try_into().map_err(|_| invalid_failure(&"the hash is not 32 bytes"))?;
+            header.sha256.try_into().map_err(|_| Failure::invalid("the hash is not 32 bytes"))?;
         let mut receiver =
             group.state_machine().receive_snapshot(header.length).map_err(storage_failure)?;
         let mut received = 0;
@@ -267,7 +261,7 @@ impl PeerRpcHandler {
         };
         let snapshot = run_blocking(group, finish).await??;
         let installed = group.raft().install_full_snapshot(vote, snapshot).await;
-        Ok(installed.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?.encode())
+        Ok(installed.map_err(Failure::broken)?.encode())
     }
 }
 
@@ -289,16 +283,15 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, Failure> {
     let done = group.state_machine().blocking_executor().call(work).await;
-    done.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?
-        .map_err(storage_failure)
+    done.map_err(Failure::broken)?.map_err(storage_failure)
 }
 
 async fn receive_frame(rx: &mut FrameReceiver) -> Result<Option<Bytes>, Failure> {
-    rx.recv().await.map_err(|error| Failure::new(error.kind(), error.to_string()))
+    rx.recv().await.map_err(Failure::from)
 }
 
 async fn handle_read_index(group: &RaftGroup, body: Bytes) -> Result<Bytes, Failure> {
-    let asked = ReadIndex::decode(body).map_err(|error| invalid_failure(&error))?;
+    let asked = ReadIndex::decode(body).map_err(Failure::invalid)?;
     Ok(group.answer_read_index(&asked, REQUEST_TIMEOUT).await?.encode_to_vec().into())
 }
 
@@ -312,7 +305,7 @@ impl RpcHandler for PeerRpcHandler {
         Box::pin(async move {
             match target.method {
                 RpcMethod::Hello => {
-                    let hello = Hello::decode(body).map_err(|error| invalid_failure(&error))?;
+                    let hello = Hello::decode(body).map_err(Failure::invalid)?;
                     (self.on_hello)(from, hello);
                     Ok(RpcReply::exported(&(self.hello_builder)(&from.node_id())))
                 }

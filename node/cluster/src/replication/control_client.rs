@@ -84,8 +84,7 @@ impl ControlClient {
 }
 
 fn read_outcome(done: &CommittedCommand) -> Result<(), Failure> {
-    let outcome = ControlOutcome::decode(done.outcome.clone());
-    let outcome = outcome.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+    let outcome = ControlOutcome::decode(done.outcome.clone()).map_err(Failure::broken)?;
     let kind = ErrorKind::ALL.into_iter().find(|kind| kind.as_str() == outcome.kind);
     match outcome.refused.as_str() {
         "" => Ok(()),

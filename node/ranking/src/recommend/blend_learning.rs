@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, Signal};
 use bailiwick_core::ranking::{
-    Blend, BlendPart, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter,
-    ExpiryFilter, ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
+    Blend, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
+    ItemMetadata, Occasion, PartScores, RankingRequest, RowId, collect_scores,
 };
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;

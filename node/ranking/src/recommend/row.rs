@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Signal};
-use bailiwick_core::ranking::{Blend, Blends, Occasion, PinnedRow};
+use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };

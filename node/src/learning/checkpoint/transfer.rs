@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_learning::TrainingOptions;
 use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
@@ -48,8 +47,7 @@ impl FederatedLearning {
         from: &VerifiedPeer,
         body: Bytes,
     ) -> Result<RpcReply, Failure> {
-        let offer = ModelOffer::decode(body);
-        let offer = offer.map_err(|error| Failure::new(ErrorKind::Invalid, error.to_string()))?;
+        let offer = ModelOffer::decode(body).map_err(Failure::invalid)?;
         let current = self.require_coordinator(from, &offer.run).await?;
         let ModelOffer { run, sha256, length, .. } = offer;
         let checkpoint = TrainingCheckpoint { sha256, length, done: 0 };

@@ -266,7 +266,7 @@ impl RunCoordinator {
             }
             (training, counts)
         });
-        let broken = |error: std::io::Error| Failure::new(ErrorKind::Broken, error.to_string());
+        let broken = |error: std::io::Error| Failure::broken(error);
         let (training, counts) = stepped.await.map_err(broken)?;
         if checkpoint && counts.is_ok() {
             (self.last_checkpoint_round, _) = training.progress();

@@ -31,8 +31,7 @@ fn invalid_failure(words: impl Into<String>) -> Failure {
 }
 
 async fn receive_request(rx: &mut FrameReceiver) -> Result<Option<Ask>, Failure> {
-    let frame = rx.recv().await;
-    let frame = frame.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+    let frame = rx.recv().await?;
     let Some(frame) = frame else { return Ok(None) };
     let message = LearnAsk::decode(frame).map_err(|error| invalid_failure(error.to_string()))?;
     if message.format != SESSION_FORMAT {
@@ -43,8 +42,7 @@ async fn receive_request(rx: &mut FrameReceiver) -> Result<Option<Ask>, Failure>
 }
 
 async fn send_reply(tx: &mut AnySender, tell: Tell) -> Result<(), Failure> {
-    let sent = tx.send(&LearnTell { format: SESSION_FORMAT, tell: Some(tell) }).await;
-    sent.map_err(|error| Failure::new(error.kind(), error.to_string()))
+    Ok(tx.send(&LearnTell { format: SESSION_FORMAT, tell: Some(tell) }).await?)
 }
 
 async fn send_update(tx: &mut AnySender, update: &MaskedUpdate) -> Result<(), Failure> {

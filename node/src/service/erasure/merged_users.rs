@@ -50,7 +50,7 @@ impl UserAccess {
         };
         let (key, entropy) = (self.shards.secret.name_key(), self.context.entropy.as_ref());
         let sealed = key.seal_body(entropy, &name_context(), &name.encode_to_vec());
-        sealed.map_err(|error| Failure::new(error.kind(), error.to_string()))
+        sealed.map_err(Failure::from)
     }
 }
 

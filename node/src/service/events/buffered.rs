@@ -54,7 +54,7 @@ impl EventService {
         let (buffer, cipher) = (Arc::clone(&self.buffer), Arc::clone(&pending.shard.cipher));
         let accepted = u32::try_from(batch.events.len()).unwrap_or(u32::MAX);
         let put = self.offload.call(move || buffer.store_batch(&cipher, &batch)).await;
-        put.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))??;
+        put.map_err(Failure::broken)??;
         Ok(v1::RecordEventsResponse {
             accepted,
             stored: EventPlacement::Buffer(domain).to_string(),

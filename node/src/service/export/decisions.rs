@@ -158,7 +158,7 @@ impl DecisionFinder {
         };
         self.scans.run_scan(scan).await?.map_err(|error| {
             tracing::warn!(%error, "the decision log can't be searched");
-            Failure::new(ErrorKind::Broken, error.to_string())
+            Failure::broken(error)
         })
     }
 }

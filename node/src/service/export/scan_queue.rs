@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use tokio::sync::Semaphore;
@@ -38,6 +37,6 @@ impl ScanQueue {
             let _turn = turn;
             scan()
         });
-        scanned.await.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))
+        scanned.await.map_err(Failure::broken)
     }
 }

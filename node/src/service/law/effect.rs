@@ -96,8 +96,7 @@ impl LawService {
             let _permit = permit;
             comparison.replay_log(&dir, since, || Instant::now() < deadline)
         });
-        let replayed =
-            replayed.await.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?;
+        let replayed = replayed.await.map_err(Failure::broken)?;
         Ok(ReplayAnswer {
             decisions: replayed.decisions,
             groups: replayed.changes.into_groups(),

@@ -53,8 +53,7 @@ impl RecommendService {
         (decision, age_band): (&Decision, AgeBand),
     ) -> Result<LabeledList, Failure> {
         let mut random = [[0; 8]; 2];
-        let drawn = self.context.entropy.fill(random.as_flattened_mut());
-        drawn.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
+        self.context.entropy.fill(random.as_flattened_mut())?;
         let [nonce, chance] = random;
         let mut label = ListLabel {
             day: u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default(),

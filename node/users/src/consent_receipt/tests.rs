@@ -15,7 +15,7 @@ fn signer(name: &str, seed: u8) -> ReceiptSigner {
 }
 
 fn person(subject: &str) -> UserDigest {
-    UserDigest::from_identity(0, &"https://id".parse().unwrap(), &subject.parse().unwrap())
+    UserDigest::from_identity(&"https://id".parse().unwrap(), &subject.parse().unwrap())
 }
 
 fn keys() -> ReceiptKeys {

@@ -9,7 +9,8 @@ use super::data_key::DataKey;
 use super::secret::{SecretKey, length_prefix};
 
 /// The only tenant of today. It is part of every key, so that a second one needs no migration.
-pub const DEFAULT_TENANT: u32 = 0;
+pub(crate) const DEFAULT_TENANT: u32 = 0;
+const TENANT_BYTES: [u8; 4] = DEFAULT_TENANT.to_be_bytes();
 
 /// The key of a user's rows. It is a keyed hash, which reveals nothing without the domain's secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,9 +43,9 @@ pub struct UserDigest([u8; 32]);
 impl UserDigest {
     /// Computes the digest of a user.
     #[must_use]
-    pub fn from_identity(tenant: u32, issuer: &Issuer, subject: &Subject) -> Self {
+    pub fn from_identity(issuer: &Issuer, subject: &Subject) -> Self {
         let mut text = Vec::new();
-        for part in identity_parts(&tenant.to_be_bytes(), issuer, subject) {
+        for part in identity_parts(issuer, subject) {
             text.extend(length_prefix(part));
             text.extend_from_slice(part);
         }
@@ -68,12 +69,8 @@ impl fmt::Debug for UserDigest {
     }
 }
 
-fn identity_parts<'a>(
-    tenant: &'a [u8; 4],
-    issuer: &'a Issuer,
-    subject: &'a Subject,
-) -> [&'a [u8]; 3] {
-    [tenant, issuer.as_str().as_bytes(), subject.as_str().as_bytes()]
+fn identity_parts<'a>(issuer: &'a Issuer, subject: &'a Subject) -> [&'a [u8]; 3] {
+    [&TENANT_BYTES, issuer.as_str().as_bytes(), subject.as_str().as_bytes()]
 }
 
 /// The secret of a domain (`row.key`). The domain's nodes and routers hold it, and it never leaves the domain.
@@ -105,8 +102,8 @@ impl DomainSecret {
 
     /// Returns the key of a user's rows: HMAC-SHA256 over tenant, issuer and subject, each with its length.
     #[must_use]
-    pub fn user_key(&self, tenant: u32, issuer: &Issuer, subject: &Subject) -> UserKey {
-        UserKey(self.row_key.compute_mac(&identity_parts(&tenant.to_be_bytes(), issuer, subject)))
+    pub fn user_key(&self, issuer: &Issuer, subject: &Subject) -> UserKey {
+        UserKey(self.row_key.compute_mac(&identity_parts(issuer, subject)))
     }
 
     /// Returns the slot that a user falls into. Slots have a key of their own, so that they reveal nothing of row
@@ -163,29 +160,28 @@ mod tests {
 
     use super::*;
 
-    fn key(secret: u8, tenant: u32, issuer: &str, subject: &str) -> UserKey {
+    fn key(secret: u8, issuer: &str, subject: &str) -> UserKey {
         let secret = DomainSecret::new(&SecretKey::new([secret; 32]));
-        secret.user_key(tenant, &issuer.parse().unwrap(), &subject.parse().unwrap())
+        secret.user_key(&issuer.parse().unwrap(), &subject.parse().unwrap())
     }
 
     #[test]
     fn every_part_of_a_person_counts_and_none_flows_into_the_next() {
         let keys = BTreeSet::from([
-            key(1, 0, "issuer", "alice"),
-            key(1, 0, "issuera", "lice"),
-            key(1, 1, "issuer", "alice"),
-            key(1, 0, "other", "alice"),
-            key(2, 0, "issuer", "alice"),
+            key(1, "issuer", "alice"),
+            key(1, "issuera", "lice"),
+            key(1, "other", "alice"),
+            key(2, "issuer", "alice"),
         ]);
-        assert_eq!(keys.len(), 5);
-        assert_eq!(key(1, 0, "issuer", "alice"), key(1, 0, "issuer", "alice"));
+        assert_eq!(keys.len(), 4);
+        assert_eq!(key(1, "issuer", "alice"), key(1, "issuer", "alice"));
     }
 
     #[test]
     fn people_spread_over_slots() {
         let secret = DomainSecret::new(&SecretKey::new([1; 32]));
         let slots: BTreeSet<_> =
-            (0..1000).map(|n| secret.slot_of(&key(1, 0, "issuer", &format!("p{n}")))).collect();
+            (0..1000).map(|n| secret.slot_of(&key(1, "issuer", &format!("p{n}")))).collect();
         // 1000 draws from 4096 slots hit 4096 * (1 - e^(-1000/4096)), about 887, different ones.
         assert!((840..=930).contains(&slots.len()), "{}", slots.len());
     }

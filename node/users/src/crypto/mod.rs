@@ -16,7 +16,8 @@ mod secret;
 mod vault;
 
 pub use data_key::{DataKey, RowNonce, SealContext};
-pub use domain::{DEFAULT_TENANT, DomainSecret, UserDigest, UserKey};
+pub(crate) use domain::DEFAULT_TENANT;
+pub use domain::{DomainSecret, UserDigest, UserKey};
 pub use epochs::{KekRing, KeyRing};
 pub use error::SealError;
 pub use key_folder::KeyFolder;

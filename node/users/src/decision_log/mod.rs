@@ -121,7 +121,7 @@ impl DecisionLog {
             Self::Inline(writer) => {
                 let mut writer = writer.lock();
                 let written = writer.append(vec![record]);
-                written.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))
+                written.map_err(Failure::broken)
             }
         }
     }
