@@ -47,6 +47,7 @@ impl ItemLayout {
             sku: sku.cloned(),
             is_in_stock: None,
             price,
+            currency: price.and_then(|_| self.read_currency(cells)),
             regular_price,
             options: self.read_options(cells),
         };
@@ -80,6 +81,12 @@ impl ItemLayout {
             item.attributes.extend(collect_options(on_sale()));
             item.attributes
                 .extend(price.map(|price| ("price".to_owned(), Some(ItemValue::Number(price)))));
+            let currency = on_sale().find(|offer| offer.price == price).and_then(|it| it.currency);
+            if let Some(code) = currency {
+                item.attributes
+                    .entry("currency".into())
+                    .or_insert(Some(ItemValue::Text(code.into())));
+            }
             if let Some((_, regular)) = cheapest.filter(|_| self.has_regular_prices()) {
                 item.attributes.insert(REGULAR_PRICE.to_owned(), regular.map(ItemValue::Number));
             }

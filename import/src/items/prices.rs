@@ -7,6 +7,7 @@ use crate::ColumnRole::*;
 use crate::RowReport;
 use crate::columns::{ColumnMap, SALE_PRICES, fold_name};
 use crate::formats::LIST_SEPARATOR;
+use crate::values::currency::find_currency;
 use crate::values::number::parse_price;
 use crate::values::text::has_word;
 use crate::values::time::{WrittenTime, parse_time};
@@ -79,6 +80,12 @@ impl ItemLayout {
             .map(|(amount, _)| amount)
             .chain(self.read_values(cells, RegularPrice).filter_map(parse));
         (Some(price), regular.find(|amount| *amount > price))
+    }
+
+    /// Returns the currency in the price's cell or in the name of its column.
+    pub(super) fn read_currency(&self, cells: &StringRecord) -> Option<&'static str> {
+        let (text, name) = self.list_valid_prices(cells).next()?;
+        find_currency(text).or_else(|| find_currency(name))
     }
 
     /// Returns whether the file can tell of a discount, and so of its end.

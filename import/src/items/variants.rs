@@ -73,6 +73,8 @@ pub(super) struct Offer {
     /// `None` if the row does not say.
     pub(super) is_in_stock: Option<bool>,
     pub(super) price: Option<f64>,
+    /// The price's currency, as a code of ISO 4217, if the file names it.
+    pub(super) currency: Option<&'static str>,
     /// The price before a discount, if it is higher.
     pub(super) regular_price: Option<f64>,
     /// Pairs such as `size` and `M`. A name is empty where only the product's first row has it.
@@ -106,6 +108,7 @@ impl ProductGroup {
             let has_stock = self.variant_offers.iter().any(|offer| offer.is_in_stock.is_some());
             let inherit = |offer: &Offer| Offer {
                 price: offer.price.or(own.price),
+                currency: offer.currency.or(own.currency),
                 regular_price: if offer.price.is_some() {
                     offer.regular_price
                 } else {

@@ -154,9 +154,9 @@ fn a_sale_price_holds_between_its_dates() {
         now,Lamp,2026-12-24 0:00:00,2027-01-03 23:59:59,40,80
         later,Lamp,2027-01-28 0:00:00,2027-02-27 23:59:59,40,80",
         "id,title,price,sale_price,sale_price_effective_date
-        past,Lamp,80 EUR,40 EUR,2026-10-30T00:00+0100/2026-12-29T12:30+0100
-        now,Lamp,80 EUR,40 EUR,2026-12-24T00:00Z/2027-01-03T23:59Z
-        later,Lamp,80 EUR,40 EUR,2027-01-28/2027-02-27",
+        past,Lamp,80,40,2026-10-30T00:00+0100/2026-12-29T12:30+0100
+        now,Lamp,80,40,2026-12-24T00:00Z/2027-01-03T23:59Z
+        later,Lamp,80,40,2027-01-28/2027-02-27",
         "sku,name,price,special_price,special_price_from_date,special_price_to_date
         past,Lamp,80,40,,12/28/26
         now,Lamp,80,40,12/1/26,12/29/26
@@ -165,6 +165,15 @@ fn a_sale_price_holds_between_its_dates() {
     ] {
         check_catalog(file, &expected);
     }
+}
+
+#[test]
+fn a_product_has_the_currency_that_its_price_or_the_header_names() {
+    let expected = ["a [] {currency:EUR,price:80.0}"];
+    check_catalog("id,title,price\na,Lamp,80.00 EUR", &expected);
+    check_catalog("id;title;price\na;Lamp;80,00 €", &expected);
+    check_catalog("id,title,Price (EUR)\na,Lamp,80", &expected);
+    check_catalog("id,title,price\na,Lamp,$80", &["a [] {price:80.0}"]);
 }
 
 #[test]

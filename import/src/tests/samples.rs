@@ -135,7 +135,7 @@ fn the_exports_of_shops_give_products_with_their_offers() {
 fn the_sizes_of_a_feed_are_one_product() {
     let feed = "id,item_group_id,title,size,price\nshirt-S,shirt,Shirt,S,\"1.299,00 €\"\nshirt-M,shirt,Shirt,M,1399\nbelt,,Belt,,9.5\n";
     let expected = [
-        "shirt Shirt [] [shirt-M,shirt-S] null {price:1299.0,size:[S,M]}",
+        "shirt Shirt [] [shirt-M,shirt-S] null {currency:EUR,price:1299.0,size:[S,M]}",
         "belt Belt [] [] null {price:9.5}",
     ];
     assert_eq!(with_file(feed, show_offers), expected);
