@@ -10,7 +10,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-PROGRAM = os.environ["BAILIWICK"]
+PROGRAM = os.environ.get("BAILIWICK", "bailiwick")
 # A busy machine can stall a node beyond its time limits. A missed handover costs far more answers.
 LATE_ANSWERS_MAX = int(os.environ.get("BAILIWICK_TESTS_LATE_ANSWERS", "0"))
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -57,11 +57,11 @@ def put_items(edge, token):
 class Process:
     """A process whose output goes to a file."""
 
-    def __init__(self, command, log, env=None):
+    def __init__(self, command, log, env=None, cwd=None):
         self.log = Path(log)
         with self.log.open("a") as file:
             self.child = subprocess.Popen(
-                command, stdout=file, stderr=file, env={**os.environ, **(env or {})}
+                command, cwd=cwd, stdout=file, stderr=file, env={**os.environ, **(env or {})}
             )
 
     def stop(self):
@@ -71,6 +71,21 @@ class Process:
     def kill(self):
         self.child.kill()
         self.child.wait()
+
+
+def start_dev(log, *flags, launch=(PROGRAM,), cwd=None):
+    """Starts `bailiwick dev`, and returns its process once it serves. `launch` runs the program."""
+    Path(log).write_text("")
+    dev = Process([*launch, "dev", *flags], log, cwd=cwd)
+    try:
+        eventually(
+            lambda: "more tokens" in dev.log.read_text() or dev.child.poll() is not None, 240
+        )
+        assert dev.child.poll() is None, dev.log.read_text()
+    except BaseException:
+        dev.kill()
+        raise
+    return dev
 
 
 class Login:

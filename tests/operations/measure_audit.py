@@ -12,6 +12,8 @@ import time
 from pathlib import Path
 from urllib.request import Request, urlopen
 
+from harness import start_dev
+
 PORT, BATCH = 18080, 1000
 RULE = '\n[[rules]]\nbelow = {}\nat_most = "editorial"\ncite = "A measurement"\nstatus = "firm"\n'
 
@@ -56,17 +58,13 @@ def measure(program, folder, decisions):
 
 def main(program, decisions=1_000_000):
     program = Path(program).resolve()
-    command = [program, "dev", "--data", "posters", "--base-port", str(PORT)]
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, text=True) as dev,
-    ):
+    flags = ["--data", "posters", "--base-port", str(PORT)]
+    with tempfile.TemporaryDirectory() as folder:
+        dev = start_dev(Path(folder) / "dev.log", *flags, launch=[program], cwd=folder)
         try:
-            next(line for line in dev.stdout if "more tokens" in line)
             measure(program, folder, int(decisions))
         finally:
-            dev.terminate()
-            dev.communicate()
+            dev.stop()
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import time
 import unittest
 from datetime import UTC, datetime
 
-from harness import PROGRAM, Load, Process, call, eventually, put_items, require
+from harness import PROGRAM, Load, Process, call, eventually, put_items, require, start_dev
 from machines import OPERATOR_ADDRESS, shell
 from test_traps import EU, GRANT, OperatedCluster
 
@@ -149,12 +149,8 @@ class Folder(OperatedCluster):
     EDGE = "http://127.0.0.1:8080"
 
     def start_dev(self, *words):
-        (log := self.folder / "dev.log").write_text("")
-        state = self.folder / ".bailiwick"
-        command = [PROGRAM, "dev", "--dir", state, "--data", "none", "--base-port", "8080", *words]
-        self.net.processes["dev"] = dev = Process(command, log)
-        eventually(lambda: "ready after" in log.read_text() or dev.child.poll() is not None)
-        self.assertIsNone(dev.child.poll(), log.read_text())
+        flags = ["--dir", self.folder / ".bailiwick", "--data", "none", "--base-port", "8080"]
+        self.net.processes["dev"] = start_dev(self.folder / "dev.log", *flags, *words)
 
     def mint(self, subject, scope="recommend events person"):
         return self.run_program("dev", "token", "--sub", subject, "--scope", scope).split()[-1]

@@ -5,7 +5,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Process, eventually
+from harness import PROGRAM, start_dev
 
 CREATED = re.compile(r'mkdir(?:at)?\((?:AT_FDCWD[^,]*, )?"([^"]+)"')
 SYNCED = re.compile(r"fsync\(\d+<([^>]+)>")
@@ -16,12 +16,8 @@ class Folders(unittest.TestCase):
         root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         trace = ["strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--successful-only"]
         trace += ["--decode-fds", "--trace=/^mkdir,fsync", "--output", root / "calls"]
-        command = [PROGRAM, "dev", "--data", "none", "--dir", root / "new/state"]
-        dev = Process([*trace, *command], root / "log")
-        try:
-            eventually(lambda: "more tokens" in dev.log.read_text())
-        finally:
-            dev.stop()
+        flags = ["--data", "none", "--dir", root / "new/state"]
+        start_dev(root / "log", *flags, launch=[*trace, PROGRAM]).stop()
         created, unsynced = set(), set()
         for line in (root / "calls").read_text().splitlines():
             if found := CREATED.search(line):

@@ -12,7 +12,7 @@ import tomllib
 import unittest
 from pathlib import Path
 
-from harness import PROGRAM, Load, Process, call, eventually, put_items, require
+from harness import PROGRAM, Load, Process, call, eventually, put_items, require, start_dev
 
 RELEASED = os.environ.get("RELEASED")
 
@@ -25,10 +25,8 @@ class Upgrade(unittest.TestCase):
             self.addCleanup(shutil.rmtree, self.folder)
         self.state, self.processes = self.folder / "state", {}
         self.addCleanup(lambda: [process.kill() for process in self.processes.values()])
-        words = ["dev", "--dir", self.state, "--data", "none", "--base-port", "8080"]
-        self.processes["dev"] = dev = Process([RELEASED, *words], self.folder / "dev.log")
-        eventually(lambda: "more tokens" in dev.log.read_text(), seconds=240)
-        self.processes.pop("dev").stop()
+        flags = ["--dir", self.state, "--data", "none", "--base-port", "8080"]
+        start_dev(self.folder / "dev.log", *flags, launch=[RELEASED]).stop()
         self.files = {file.parent.name: file for file in sorted(self.state.glob("*/*/node.toml"))}
         self.nodes = list(self.files)
         self.files |= {file.parent.name: file for file in self.state.glob("*/*/router.toml")}

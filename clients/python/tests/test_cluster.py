@@ -14,6 +14,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness import start_dev
 
 from bailiwick import BailiwickError, Client, InvalidError, RefusedError, UnauthenticatedError
 from bailiwick.generated.api.person import export
@@ -41,17 +42,10 @@ class DevCluster:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     folder = tmp_path_factory.mktemp("cluster")
-    log, deadline = folder / "dev.log", time.monotonic() + 120
-    command = [PROGRAM, "dev", "--base-port", "0", "--data", "none"]
-    with log.open("w") as out, subprocess.Popen(command, cwd=folder, stdout=out, stderr=out) as dev:
-        try:
-            while "more tokens" not in (text := log.read_text()):
-                assert dev.poll() is None and time.monotonic() < deadline, text
-                time.sleep(0.1)
-            edges = dict(re.findall(r"(\S+) +(http\S+) +admin", text))
-            yield DevCluster(folder, edges["EU-DE"], edges["US-CA"])
-        finally:
-            dev.terminate()
+    dev = start_dev(folder / "dev.log", "--base-port", "0", "--data", "none", cwd=folder)
+    edges = dict(re.findall(r"(\S+) +(http\S+) +admin", dev.log.read_text()))
+    yield DevCluster(folder, edges["EU-DE"], edges["US-CA"])
+    dev.stop()
 
 
 @pytest.fixture(scope="module")
