@@ -1,105 +1,41 @@
 //! A node checks the token of each call itself, whatever a router has found.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use bailiwick_auth::{
-    NewToken, TokenMinter, TokenScope, TokenSettings, TokenVerifier, check_access,
-};
+use bailiwick_auth::{NewToken, TokenMinter, TokenScope, TokenVerifier, check_access};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::Issuer;
 use bailiwick_core::policy::{AgeBand, Service};
 use bailiwick_net::grpc::PeerInfo;
-use bailiwick_net::trust::DomainTrust;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, TrustBundle};
-use bailiwick_node::config::{NodeConfig, RankingConfig};
 use bailiwick_node::environment::{Environment, system_clock};
-use bailiwick_node::learning::LearningSettings;
-use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
-use bailiwick_node_users::crypto::{SecretKey, keys};
+use bailiwick_node::start::NodeCore;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::routes::ACCESS_RULES;
-use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
+use bailiwick_testkit::network::{LinkFaults, SimNetwork};
+use bailiwick_testnode::{ClusterFiles, NodePlace};
+use bailiwick_testseed::draw_key;
 use bytes::Bytes;
 use futures::future::join_all;
 use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
 
-fn token_settings(root: &Path) -> (TokenMinter, TokenSettings) {
-    let (issuer, jwks): (Issuer, _) = ("test".parse().unwrap(), root.join("jwks.json"));
-    let minter = TokenMinter::open(&root.join("key.pem"), issuer.clone(), "bailiwick").unwrap();
-    minter.write_jwks(&jwks).unwrap();
-    let clients = [("demo".to_owned(), Service::General)].into();
-    let settings = TokenSettings::from_key_file(jwks, issuer, clients);
-    (minter, settings)
-}
-
-fn node_config(root: &Path, tokens: TokenSettings) -> NodeConfig {
-    NodeConfig {
-        data_dir: root.join("data"),
-        keys_dir: root.join("keys"),
-        cluster_key: root.join("cluster.key"),
-        credentials_dir: PathBuf::new(),
-        trust_dir: PathBuf::new(),
-        policies_dir: None,
-        listen_peers: "10.0.0.1:7000".parse().unwrap(),
-        listen_edge: "10.0.0.1:7001".parse().unwrap(),
-        listen_admin: "10.0.0.1:7002".parse().unwrap(),
-        advertise_peers: None,
-        advertise_edge: None,
-        seeds: Vec::new(),
-        users_groups: 1,
-        edge_url: None,
-        tokens,
-        anonymous_service: Service::General,
-        state_cache_bytes: Some(1 << 20),
-        snapshot_every: 10_000,
-        log_segment_bytes: 1 << 20,
-        learning: LearningSettings::default(),
-        ranking: RankingConfig::default(),
-        cluster: Default::default(),
-        storage: Default::default(),
-    }
-}
-
-/// Starts a node without peers, on a network in memory.
-async fn start_node(root: &Path, tokens: TokenSettings, tasks: &TaskSupervisor) -> NodeCore {
-    let config = node_config(root, tokens);
-    let receipt_key =
-        keys::create_with_receipt_seed(&config.keys_dir, &SecretKey::new([1; 32])).unwrap();
-    keys::create_cluster_secret(&config.cluster_key).unwrap();
-    let trust = DomainTrust { ca: Vec::new(), receipt_key };
-    let domains = BTreeMap::from([("eu".parse().unwrap(), trust)]);
-    let bundle = TrustBundle { cluster: "test".parse().unwrap(), domains };
-    let identity: ProcessIdentity =
-        "spiffe://test/domain/eu/region/eu-west/node/eu-west-1".parse().unwrap();
-    let sim_identity = SimIdentity::with_own_ca(identity.clone());
-    let net = SimNetwork::new(1, LinkFaults::default());
-    let transport =
-        net.bind_transport(config.listen_peers, sim_identity, ExpectedPeer::AnyMember).unwrap();
-    let parts = NodeParts {
-        config: &config,
-        identity,
-        bundle: &bundle,
-        certificates: None,
-        verifier: TokenVerifier::open(config.tokens.clone()).unwrap(),
-        transport: Arc::new(transport),
-        addresses: AdvertisedAddresses {
-            peers: config.listen_peers.into(),
-            edge: config.listen_edge.into(),
-        },
-        environment: Environment::from_system(),
-    };
-    NodeCore::open(parts, tasks.child("node")).await.unwrap()
+/// Starts a node without peers or packs, on a network in memory. Returns it with the files that it started from.
+async fn start_node(root: &Path, tasks: &TaskSupervisor) -> (NodeCore, ClusterFiles) {
+    let files = ClusterFiles::create(root, "test", &["eu"], Service::General, draw_key).unwrap();
+    let place = NodePlace { number: 0, name: "eu-west-1", domain: "eu", region: "eu-west" };
+    let mut plan = files.plan_node(place, &[]).unwrap();
+    plan.config.policies_dir = None;
+    let network = SimNetwork::new(1, LinkFaults::default());
+    let started = plan.start(&network, plan.issue_certificate(), Environment::from_system(), tasks);
+    (started.await.unwrap(), files)
 }
 
 /// The release of the router that calls.
@@ -170,10 +106,9 @@ fn tokens(minter: &TokenMinter) -> Vec<Option<String>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
     let root = tempfile::tempdir().unwrap();
-    let (minter, settings) = token_settings(root.path());
-    let verifier = TokenVerifier::open(settings.clone()).unwrap();
     let tasks = TaskSupervisor::new();
-    let node = start_node(root.path(), settings, &tasks).await;
+    let (node, files) = start_node(root.path(), &tasks).await;
+    let verifier = TokenVerifier::open(files.tokens.clone()).unwrap();
     let routes = node.services().build_routes().into_axum_router();
     // Routers answer for packs and edges themselves. The probe is for routers, which have certificates.
     let is_served = |method: &str| {
@@ -186,8 +121,9 @@ async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
             RouterRelease::Present(CallVersion::FIRST),
             RouterRelease::Present(CallVersion::NEWEST),
         ];
-        let callers =
-            tokens(&minter).into_iter().flat_map(|token| releases.map(|r| (token.clone(), r)));
+        let callers = tokens(&files.minter)
+            .into_iter()
+            .flat_map(|token| releases.map(|r| (token.clone(), r)));
         for (token, release) in callers {
             let verified = token.as_deref().map(|t| verifier.verify(t, system_clock()).unwrap());
             let expected = check_access(rule, verified.as_ref()).map_err(|failure| failure.kind);
@@ -211,9 +147,9 @@ async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_s_controls_are_closed_to_routers_of_other_domains() {
     let root = tempfile::tempdir().unwrap();
-    let ((minter, settings), tasks) = (token_settings(root.path()), TaskSupervisor::new());
-    let node = start_node(root.path(), settings, &tasks).await;
-    let token = tokens(&minter).pop().flatten();
+    let tasks = TaskSupervisor::new();
+    let (node, files) = start_node(root.path(), &tasks).await;
+    let token = tokens(&files.minter).pop().flatten();
     for (domain, method, is_closed) in
         [("eu", "Person/Export", false), ("us", "Person/Export", true), ("us", "Items/Get", false)]
     {

@@ -1,24 +1,20 @@
 //! A simulated node. It runs the product's own code on a simulated disk, clock and network. Its applied state is in a
 //! folder in memory.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bailiwick_auth::TokenVerifier;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{NodeName, UnixMillis};
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
-use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::{Environment, LogDriver};
-use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
+use bailiwick_node::start::NodeCore;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_testkit::disk::SimDisk;
-use bailiwick_testkit::network::SimIdentity;
+use bailiwick_testnode::NodePlan;
 use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -63,25 +59,11 @@ pub enum DataLoss {
     Everything,
 }
 
-/// The identity, addresses and settings of a node.
-pub struct SimNodeSetup {
-    /// Its identity.
-    pub identity: ProcessIdentity,
-    /// Its address for peers.
-    pub peer_address: SocketAddr,
-    /// Its address for routers.
-    pub edge_address: SocketAddr,
-    /// The settings, as its configuration file would contain them.
-    pub config: NodeConfig,
-    /// The domains that it trusts, with their keys.
-    pub bundle: Arc<TrustBundle>,
-    /// The newest log version that it applies until its first restart.
-    pub first_log_version: LogVersion,
-}
-
 /// A node, running or not.
 pub struct SimNode {
-    plan: SimNodeSetup,
+    plan: NodePlan,
+    /// The newest log version that it applies until its first restart.
+    first_log_version: LogVersion,
     seed: u64,
     began: Instant,
     links: SimLinks,
@@ -102,11 +84,18 @@ struct RunningNode {
 impl SimNode {
     /// Creates a node that does not run yet. The clocks of all nodes count from `began`.
     #[must_use]
-    pub fn new(setup: SimNodeSetup, seed: u64, began: Instant, links: SimLinks) -> Self {
+    pub fn new(
+        plan: NodePlan,
+        first_log_version: LogVersion,
+        seed: u64,
+        began: Instant,
+        links: SimLinks,
+    ) -> Self {
         let (skew_ms, slow_us) = (Arc::default(), Arc::default());
         let disk = SimDisk::default();
         Self {
-            plan: setup,
+            plan,
+            first_log_version,
             seed,
             began,
             links,
@@ -134,7 +123,7 @@ impl SimNode {
 
     /// Returns its identity, addresses and settings.
     #[must_use]
-    pub fn setup(&self) -> &SimNodeSetup {
+    pub fn setup(&self) -> &NodePlan {
         &self.plan
     }
 
@@ -202,7 +191,7 @@ impl SimNode {
     /// Returns the newest log version that it applies. A restart upgrades a node of an earlier release.
     #[must_use]
     pub fn log_version(&self) -> LogVersion {
-        if self.start_count <= 1 { self.plan.first_log_version } else { LogVersion::NEWEST }
+        if self.start_count <= 1 { self.first_log_version } else { LogVersion::NEWEST }
     }
 
     fn build_environment(&self) -> Environment {
@@ -262,36 +251,17 @@ impl SimNode {
             Ok(core) => Ok(RunningNode { core: Arc::new(core), tasks }),
             Err(error) => {
                 tasks.shutdown(SHUTDOWN_TIMEOUT).await;
-                self.links.node_network().crash(self.plan.peer_address);
+                self.links.node_network().crash(self.plan.config.listen_peers);
                 Err(error)
             }
         }
     }
 
     async fn open_core(&self, tasks: &TaskSupervisor) -> Result<NodeCore, SimError> {
-        let setup = &self.plan;
-        let identity =
-            SimIdentity::with_own_ca(setup.identity.clone()).certified_at(self.certified_at);
-        let accepts = ExpectedPeer::Role(ProcessRole::Node);
-        let transport =
-            self.links.node_network().bind_transport(setup.peer_address, identity, accepts)?;
-        let verifier =
-            TokenVerifier::open(setup.config.tokens.clone()).map_err(SimError::from_error)?;
-        let parts = NodeParts {
-            config: &setup.config,
-            identity: setup.identity.clone(),
-            bundle: &setup.bundle,
-            certificates: None,
-            verifier,
-            transport: Arc::new(transport),
-            addresses: AdvertisedAddresses {
-                peers: setup.peer_address.into(),
-                edge: setup.edge_address.into(),
-            },
-            environment: self.build_environment(),
-        };
-        let core =
-            NodeCore::open(parts, tasks.child("node")).await.map_err(SimError::from_error)?;
+        let certificate = self.plan.issue_certificate().certified_at(self.certified_at);
+        let network = self.links.node_network();
+        let started = self.plan.start(network, certificate, self.build_environment(), tasks);
+        let core = started.await.map_err(SimError::from_error)?;
         self.serve_routers(&core, tasks);
         Ok(core)
     }
@@ -305,7 +275,7 @@ impl SimNode {
         let operator = Arc::downgrade(&core.services().operator);
         let listener =
             Listener { name: self.name().clone(), accepts, operator, tasks: tasks.child("wires") };
-        self.links.add_listener(self.plan.edge_address, listener);
+        self.links.add_listener(self.plan.config.listen_edge, listener);
     }
 
     /// Returns its tasks, for its observers.
@@ -322,8 +292,8 @@ impl SimNode {
 
     /// Cuts the node off. Nothing that it does from now on reaches its disk or another process.
     pub fn cut_all_io(&self) {
-        self.links.crash_listener(self.plan.edge_address);
-        self.links.node_network().crash(self.plan.peer_address);
+        self.links.crash_listener(self.plan.config.listen_edge);
+        self.links.node_network().crash(self.plan.config.listen_peers);
         self.disk.cut_power_at(0);
     }
 
@@ -339,8 +309,8 @@ impl SimNode {
     /// # Errors
     /// [`SimError`] if the lost data can't be removed.
     pub async fn cut_power(&mut self, rows: DataLoss, seed: u64) -> Result<(), SimError> {
-        self.links.crash_listener(self.plan.edge_address);
-        self.links.node_network().crash(self.plan.peer_address);
+        self.links.crash_listener(self.plan.config.listen_edge);
+        self.links.node_network().crash(self.plan.config.listen_peers);
         self.disk = match rows {
             DataLoss::Everything => {
                 drop(self.disk.after_power_cut(seed));
@@ -366,12 +336,12 @@ impl SimNode {
 
     /// Stops it in order.
     pub async fn stop(&mut self) {
-        self.links.remove_listener(self.plan.edge_address);
+        self.links.remove_listener(self.plan.config.listen_edge);
         if let Some(RunningNode { core, tasks }) = self.running.take() {
             core.stop(Duration::from_secs(3)).await;
             tasks.shutdown(SHUTDOWN_TIMEOUT).await;
         }
-        self.links.node_network().crash(self.plan.peer_address);
+        self.links.node_network().crash(self.plan.config.listen_peers);
     }
 }
 

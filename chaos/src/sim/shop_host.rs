@@ -9,10 +9,11 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_ledger::SigningKey;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1::ServerKey;
+use bailiwick_testnode::APP;
 use tokio::time::Instant;
 
 use super::client::SimResponse;
-use super::cluster::{APP, SimCluster, SimTokens};
+use super::cluster::{SimCluster, SimTokens};
 use super::node::read_clock;
 use super::router::EmbeddedRouter;
 use super::shop::ShopHost;
@@ -39,7 +40,10 @@ impl SimShopHost {
             routers: cluster.routers.clone(),
             tokens: cluster.tokens.clone(),
             links: cluster.links.clone(),
-            operated_nodes: cluster.nodes_in("eu").map(|node| node.setup().edge_address).collect(),
+            operated_nodes: cluster
+                .nodes_in("eu")
+                .map(|node| node.setup().config.listen_edge)
+                .collect(),
             trace: cluster.trace.clone(),
             began: cluster.began,
         }

@@ -3,34 +3,29 @@
 pub mod learning;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use bailiwick_auth::{NewToken, TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_auth::NewToken;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::Clock;
-use bailiwick_core::ids::{DomainId, NodeName, UnixMillis};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, Service};
-use bailiwick_net::trust::DomainTrust;
-use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
-use bailiwick_node::config::{NodeConfig, RankingConfig};
+use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::{Environment, system_clock};
-use bailiwick_node::learning::{LearningSettings, RetrainingSchedule};
-use bailiwick_node::start::{
-    AdvertisedAddresses, NodeComponents, NodeCore, NodeParts, NodeServices,
-};
-use bailiwick_node_cluster::replication::SeedPeer;
-use bailiwick_node_users::crypto::{EntropySource, SealError, SecretKey, keys};
+use bailiwick_node::learning::RetrainingSchedule;
+use bailiwick_node::start::{NodeComponents, NodeCore, NodeServices};
+use bailiwick_node_users::crypto::{EntropySource, SealError};
 use bailiwick_proto::caller::write_caller;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::items_server::Items as _;
 use bailiwick_proto::v1::person_server::Person as _;
 use bailiwick_proto::v1::recommendations_server::Recommendations as _;
 use bailiwick_proto::{edge, v1};
-use bailiwick_testkit::network::{LinkFaults, SimIdentity, SimNetwork};
+use bailiwick_testkit::network::{LinkFaults, SimNetwork};
+use bailiwick_testnode::{ClusterFiles, NodePlace, NodePlan, peer_address};
 use bailiwick_testseed::{SeededBytes, draw_key};
 use tonic::Request;
 
@@ -45,7 +40,6 @@ const PACKS: [(&str, &str); 5] = [
     ("IN.2011", include_str!("../../../../deploy/policies/IN.2011.toml")),
 ];
 pub const ISSUER: &str = "test";
-const AUDIENCE: &str = "bailiwick";
 
 /// The randomness of one start of a node.
 struct SeededEntropy(SeededBytes);
@@ -65,9 +59,7 @@ struct Running {
 pub struct TestCluster {
     root: tempfile::TempDir,
     pub net: SimNetwork,
-    bundle: TrustBundle,
-    tokens: TokenSettings,
-    minter: TokenMinter,
+    files: ClusterFiles,
     members: &'static [(&'static str, &'static str)],
     nodes: BTreeMap<&'static str, Running>,
     schedule: RetrainingSchedule,
@@ -77,22 +69,8 @@ pub struct TestCluster {
     ahead_ms: Arc<AtomicI64>,
 }
 
-fn address(at: u8, port: u16) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, at + 1], port))
-}
-
 fn place(name: &str) -> u8 {
     u8::try_from(NODES.iter().position(|(node, _)| *node == name).unwrap()).unwrap()
-}
-
-fn identity(bundle: &TrustBundle, name: &str, domain: &str) -> ProcessIdentity {
-    ProcessIdentity {
-        cluster: bundle.cluster.clone(),
-        domain: domain.parse().unwrap(),
-        region: format!("{domain}-west").parse().unwrap(),
-        role: ProcessRole::Node,
-        name: name.parse().unwrap(),
-    }
 }
 
 impl TestCluster {
@@ -126,30 +104,16 @@ impl TestCluster {
     ) -> Self {
         let root = tempfile::tempdir().unwrap();
         let at = root.path();
-        let mut bundle = TrustBundle { cluster: "test".parse().unwrap(), domains: BTreeMap::new() };
-        for (domain, _) in HOMES {
-            let folder = at.join("keys").join(domain);
-            let receipt_key =
-                keys::create_with_receipt_seed(&folder, &SecretKey::new(draw_key())).unwrap();
-            for file in ["row.key", "epoch-1.key"] {
-                std::fs::write(folder.join(file), draw_key()).unwrap();
-            }
-            let trust = DomainTrust { ca: Vec::new(), receipt_key };
-            bundle.domains.insert(domain.parse::<DomainId>().unwrap(), trust);
-        }
-        keys::create_cluster_secret(&at.join("cluster.key")).unwrap();
-        std::fs::write(at.join("cluster.key"), draw_key()).unwrap();
-        std::fs::create_dir(at.join("policies")).unwrap();
+        let domains = HOMES.map(|(domain, _)| domain);
+        let files = ClusterFiles::create(at, ISSUER, &domains, Service::General, draw_key).unwrap();
         for (pack, text) in PACKS {
             let text = [text, if pack == "EU" { addition } else { "" }].concat();
             std::fs::write(at.join("policies").join(format!("{pack}.toml")), text).unwrap();
         }
-        let (minter, tokens) = tokens(at);
         let net = SimNetwork::new(1, LinkFaults::default());
         let nodes = BTreeMap::new();
         let ahead_ms = Arc::default();
-        let mut world =
-            Self { root, net, bundle, tokens, minter, members, nodes, schedule, naming, ahead_ms };
+        let mut world = Self { root, net, files, members, nodes, schedule, naming, ahead_ms };
         for (name, _) in members {
             world.revive(name).await;
         }
@@ -184,39 +148,22 @@ impl TestCluster {
         self.root.path().join("nodes").join(name)
     }
 
-    fn config(&self, name: &str, domain: &str) -> NodeConfig {
-        let at = place(name);
-        let root = self.root.path();
-        let others = self.members.iter().filter(|(other, _)| *other != name);
-        let seed = |(other, _): &(&str, &str)| SeedPeer {
-            name: (self.naming)(other).parse::<NodeName>().unwrap(),
-            peer_address: address(place(other), 7000).into(),
-        };
-        NodeConfig {
-            data_dir: self.data_dir(name),
-            keys_dir: root.join("keys").join(domain),
-            cluster_key: root.join("cluster.key"),
-            credentials_dir: PathBuf::new(),
-            trust_dir: PathBuf::new(),
-            policies_dir: Some(root.join("policies")),
-            listen_peers: address(at, 7000),
-            listen_edge: address(at, 7001),
-            listen_admin: address(at, 7002),
-            advertise_peers: None,
-            advertise_edge: None,
-            seeds: others.map(seed).collect(),
-            users_groups: 1,
-            edge_url: None,
-            tokens: self.tokens.clone(),
-            anonymous_service: Service::General,
-            state_cache_bytes: Some(1 << 20),
-            snapshot_every: 10_000,
-            log_segment_bytes: 1 << 20,
-            learning: LearningSettings { schedule: self.schedule, ..LearningSettings::default() },
-            ranking: RankingConfig::default(),
-            cluster: Default::default(),
-            storage: Default::default(),
-        }
+    fn plan_node(&self, name: &str) -> NodePlan {
+        let names = Vec::from_iter(self.members.iter().map(|(name, _)| (self.naming)(name)));
+        let regions =
+            Vec::from_iter(self.members.iter().map(|(_, domain)| format!("{domain}-west")));
+        let members = self.members.iter().zip(names.iter().zip(&regions));
+        let members = Vec::from_iter(members.map(|((key, domain), (name, region))| NodePlace {
+            number: place(key),
+            name,
+            domain,
+            region,
+        }));
+        let own = members.iter().find(|member| member.number == place(name)).unwrap();
+        let mut plan = self.files.plan_node(*own, &members).unwrap();
+        plan.config.data_dir = self.data_dir(name);
+        plan.config.learning.schedule = self.schedule;
+        plan
     }
 
     /// Starts a node with the data in its directory.
@@ -229,40 +176,23 @@ impl TestCluster {
         name: &'static str,
         edit: impl FnOnce(&mut NodeConfig),
     ) -> TaskSupervisor {
-        let domain = NODES.iter().find(|(node, _)| *node == name).unwrap().1;
-        let identity = identity(&self.bundle, &(self.naming)(name), domain);
-        let mut config = self.config(name, domain);
-        edit(&mut config);
-        let passport = SimIdentity::with_own_ca(identity.clone());
-        let accepts = ExpectedPeer::Role(ProcessRole::Node);
-        let transport = self.net.bind_transport(config.listen_peers, passport, accepts).unwrap();
-        let addresses = AdvertisedAddresses {
-            peers: config.listen_peers.into(),
-            edge: config.listen_edge.into(),
-        };
+        let mut plan = self.plan_node(name);
+        edit(&mut plan.config);
         let tasks = TaskSupervisor::new();
-        let parts = NodeParts {
-            config: &config,
-            identity,
-            bundle: &self.bundle,
-            certificates: None,
-            verifier: TokenVerifier::open(self.tokens.clone()).unwrap(),
-            transport: Arc::new(transport),
-            addresses,
-            environment: Environment {
-                clock: self.clock(),
-                entropy: Arc::new(SeededEntropy(SeededBytes::next_stream())),
-                ..Environment::from_system()
-            },
+        let environment = Environment {
+            clock: self.clock(),
+            entropy: Arc::new(SeededEntropy(SeededBytes::next_stream())),
+            ..Environment::from_system()
         };
-        let body = NodeCore::open(parts, tasks.child("node")).await.unwrap();
+        let started = plan.start(&self.net, plan.issue_certificate(), environment, &tasks);
+        let body = started.await.unwrap();
         self.nodes.insert(name, Running { body, tasks: tasks.clone() });
         tasks
     }
 
     /// Kills a node. From now on, none of its messages reaches another node.
     pub async fn kill(&mut self, name: &str) {
-        self.net.crash(address(place(name), 7000));
+        self.net.crash(peer_address(place(name)));
         let Running { body, tasks } = self.nodes.remove(name).unwrap();
         body.crash().await;
         tasks.shutdown(Duration::from_millis(1)).await;
@@ -337,7 +267,7 @@ impl TestCluster {
             lifetime_s: 3600,
         };
         edge::Caller {
-            token: Some(self.minter.mint(&token, self.clock()()).unwrap()),
+            token: Some(self.files.minter.mint(&token, self.clock()()).unwrap()),
             location: home.to_owned(),
             ..edge::Caller::default()
         }
@@ -429,16 +359,6 @@ pub fn request<T>(caller: edge::Caller, message: T) -> Request<T> {
     let mut request = Request::new(message);
     write_caller(request.metadata_mut(), caller);
     request
-}
-
-fn tokens(at: &Path) -> (TokenMinter, TokenSettings) {
-    let issuer: bailiwick_core::ids::Issuer = ISSUER.parse().unwrap();
-    let minter = TokenMinter::open(&at.join("signing.pem"), issuer.clone(), AUDIENCE).unwrap();
-    let jwks = at.join("jwks.json");
-    minter.write_jwks(&jwks).unwrap();
-    let settings =
-        TokenSettings::from_key_file(jwks, issuer, [("demo".to_owned(), Service::General)].into());
-    (minter, settings)
 }
 
 pub async fn until(what: &str, mut done: impl FnMut() -> bool) {

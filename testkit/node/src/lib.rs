@@ -1,0 +1,204 @@
+//! Builds the nodes of tests and simulations: their keys, trust, tokens and settings, and their start.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bailiwick_auth::{TokenMinter, TokenSettings, TokenVerifier};
+use bailiwick_base::TaskSupervisor;
+use bailiwick_core::ids::Issuer;
+use bailiwick_core::policy::Service;
+use bailiwick_net::trust::DomainTrust;
+use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
+use bailiwick_node::config::NodeConfig;
+use bailiwick_node::environment::Environment;
+use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
+use bailiwick_node_cluster::replication::SeedPeer;
+use bailiwick_node_users::crypto::{SecretKey, keys};
+use bailiwick_testkit::network::{SimIdentity, SimNetwork};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+/// The app that all tokens name.
+pub const APP: &str = "demo";
+
+/// Any error of a setup. A test only prints it.
+pub type SetupError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The place of a node in a cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct NodePlace<'a> {
+    /// The number that gives the node its addresses.
+    pub number: u8,
+    /// The name in its certificate.
+    pub name: &'a str,
+    /// Its domain.
+    pub domain: &'a str,
+    /// Its region.
+    pub region: &'a str,
+}
+
+/// Returns the address at which the node with this number hears its peers.
+#[must_use]
+pub fn peer_address(number: u8) -> SocketAddr {
+    SocketAddr::from(([10, 0, 0, number + 1], 7000))
+}
+
+/// The files that exist before the first node starts. Packs go into the empty folder `policies`.
+pub struct ClusterFiles {
+    root: PathBuf,
+    service: Service,
+    /// The domains, with their keys.
+    pub bundle: Arc<TrustBundle>,
+    /// The settings by which nodes and routers check tokens.
+    pub tokens: TokenSettings,
+    /// The issuer of all tokens. It has the cluster's name.
+    pub minter: Arc<TokenMinter>,
+}
+
+impl ClusterFiles {
+    /// Writes the files into `root`. All secrets come from `draw_key`, so that a seed repeats them.
+    ///
+    /// # Errors
+    /// If a name is not valid, or a file can't be written.
+    pub fn create(
+        root: &Path,
+        cluster: &str,
+        domains: &[&str],
+        service: Service,
+        mut draw_key: impl FnMut() -> [u8; 32],
+    ) -> Result<Self, SetupError> {
+        let mut bundle = TrustBundle { cluster: cluster.parse()?, domains: BTreeMap::new() };
+        for domain in domains {
+            let folder = root.join("keys").join(domain);
+            let receipt_key = keys::create_with_receipt_seed(&folder, &SecretKey::new(draw_key()))?;
+            for file in ["epoch-1.key", "row.key"] {
+                fs::write(folder.join(file), draw_key())?;
+            }
+            bundle.domains.insert(domain.parse()?, DomainTrust { ca: Vec::new(), receipt_key });
+        }
+        keys::create_cluster_secret(&root.join("cluster.key"))?;
+        fs::write(root.join("cluster.key"), draw_key())?;
+        fs::create_dir(root.join("policies"))?;
+
+        let (signing_key, jwks) = (root.join("signing.pem"), root.join("jwks.json"));
+        write_signing_key(&signing_key)?;
+        let issuer: Issuer = cluster.parse()?;
+        let minter = TokenMinter::open(&signing_key, issuer.clone(), "bailiwick")?;
+        minter.write_jwks(&jwks)?;
+        let tokens = TokenSettings::from_key_file(jwks, issuer, [(APP.to_owned(), service)].into());
+        Ok(Self {
+            root: root.to_owned(),
+            service,
+            bundle: bundle.into(),
+            tokens,
+            minter: minter.into(),
+        })
+    }
+
+    /// Plans a node whose seeds are the other `members`. A test may change the settings before the start.
+    ///
+    /// # Errors
+    /// If a name is not valid.
+    pub fn plan_node(
+        &self,
+        place: NodePlace<'_>,
+        members: &[NodePlace<'_>],
+    ) -> Result<NodePlan, SetupError> {
+        let identity = ProcessIdentity {
+            cluster: self.bundle.cluster.clone(),
+            domain: place.domain.parse()?,
+            region: place.region.parse()?,
+            role: ProcessRole::Node,
+            name: place.name.parse()?,
+        };
+        let mut seeds = Vec::new();
+        for other in members.iter().filter(|other| other.number != place.number) {
+            let peer_address = peer_address(other.number).into();
+            seeds.push(SeedPeer { name: other.name.parse()?, peer_address });
+        }
+        let listen_peers = peer_address(place.number);
+        let config = NodeConfig {
+            data_dir: self.root.join("nodes").join(place.name),
+            keys_dir: self.root.join("keys").join(place.domain),
+            cluster_key: self.root.join("cluster.key"),
+            credentials_dir: PathBuf::new(),
+            trust_dir: self.root.clone(),
+            policies_dir: Some(self.root.join("policies")),
+            listen_peers,
+            listen_edge: SocketAddr::new(listen_peers.ip(), 7001),
+            listen_admin: SocketAddr::new(listen_peers.ip(), 7002),
+            advertise_peers: None,
+            advertise_edge: None,
+            seeds,
+            users_groups: 1,
+            edge_url: None,
+            tokens: self.tokens.clone(),
+            anonymous_service: self.service,
+            state_cache_bytes: Some(1 << 20),
+            snapshot_every: 10_000,
+            log_segment_bytes: 1 << 20,
+            learning: Default::default(),
+            ranking: Default::default(),
+            cluster: Default::default(),
+            storage: Default::default(),
+        };
+        Ok(NodePlan { identity, config, bundle: Arc::clone(&self.bundle) })
+    }
+}
+
+/// Writes the signing key of all tokens. It protects nothing. It is always the same, so that traces are too.
+fn write_signing_key(file: &Path) -> std::io::Result<()> {
+    let prefix = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
+    let text = STANDARD.encode([&prefix[..], &[7; 32]].concat());
+    fs::write(file, format!("-----BEGIN PRIVATE KEY-----\n{text}\n-----END PRIVATE KEY-----\n"))?;
+    fs::set_permissions(file, fs::Permissions::from_mode(0o600))
+}
+
+/// All that a node needs to start.
+#[derive(Clone)]
+pub struct NodePlan {
+    /// Its identity.
+    pub identity: ProcessIdentity,
+    /// The settings, as its configuration file would contain them.
+    pub config: NodeConfig,
+    /// The domains that it trusts, with their keys.
+    pub bundle: Arc<TrustBundle>,
+}
+
+impl NodePlan {
+    /// Returns a certificate of the node's own domain.
+    #[must_use]
+    pub fn issue_certificate(&self) -> SimIdentity {
+        SimIdentity::with_own_ca(self.identity.clone())
+    }
+
+    /// Starts the node on a simulated network, with the data in its directory.
+    ///
+    /// # Errors
+    /// The error that would end the start of a process.
+    pub async fn start(
+        &self,
+        network: &SimNetwork,
+        certificate: SimIdentity,
+        environment: Environment,
+        tasks: &TaskSupervisor,
+    ) -> Result<NodeCore, SetupError> {
+        let NodeConfig { listen_peers, listen_edge, .. } = self.config;
+        let accepts = ExpectedPeer::Role(ProcessRole::Node);
+        let parts = NodeParts {
+            config: &self.config,
+            identity: self.identity.clone(),
+            bundle: &self.bundle,
+            certificates: None,
+            transport: Arc::new(network.bind_transport(listen_peers, certificate, accepts)?),
+            verifier: TokenVerifier::open(self.config.tokens.clone())?,
+            addresses: AdvertisedAddresses { peers: listen_peers.into(), edge: listen_edge.into() },
+            environment,
+        };
+        Ok(NodeCore::open(parts, tasks.child("node")).await?)
+    }
+}
