@@ -50,7 +50,7 @@ impl BlendPart {
 
     /// Returns the weights of a blend. A part that is not named weighs 0.
     #[must_use]
-    pub fn weigh(named: &[(Self, f32)]) -> [f32; Self::ALL.len()] {
+    pub fn list_weights(named: &[(Self, f32)]) -> [f32; Self::ALL.len()] {
         Self::ALL.map(|part| named.iter().find(|(own, _)| *own == part).map_or(0.0, |(_, it)| *it))
     }
 
@@ -130,8 +130,10 @@ impl Blend {
     pub fn prior(occasion: Occasion) -> Self {
         use BlendPart::*;
         let weights = match occasion {
-            Occasion::NoSeeds => BlendPart::weigh(&[(Popular, 0.5), (Rising, 0.35), (New, 0.15)]),
-            Occasion::Profile => BlendPart::weigh(&[
+            Occasion::NoSeeds => {
+                BlendPart::list_weights(&[(Popular, 0.5), (Rising, 0.35), (New, 0.15)])
+            }
+            Occasion::Profile => BlendPart::list_weights(&[
                 (Model, 0.15),
                 (Vectors, 0.3),
                 (Together, 0.04),
@@ -144,7 +146,7 @@ impl Blend {
                 (Rising, 0.02),
                 (New, 0.03),
             ]),
-            Occasion::Session => BlendPart::weigh(&[
+            Occasion::Session => BlendPart::list_weights(&[
                 (Model, 0.1),
                 (Vectors, 0.3),
                 (RecentTexts, 0.17),
@@ -155,7 +157,7 @@ impl Blend {
                 (Rising, 0.02),
                 (New, 0.03),
             ]),
-            Occasion::InView => BlendPart::weigh(&[
+            Occasion::InView => BlendPart::list_weights(&[
                 (Model, 0.1),
                 (Vectors, 0.3),
                 (RecentTexts, 0.15),
@@ -174,7 +176,7 @@ impl Blend {
     #[must_use]
     pub fn for_taste(model: ScoreWeights) -> Self {
         use BlendPart::*;
-        let weights = BlendPart::weigh(&[
+        let weights = BlendPart::list_weights(&[
             (Model, model.embedding),
             (Vectors, 0.3),
             (Together, model.taken_together()),

@@ -157,7 +157,7 @@ impl<'a> RequestedRow<'a> {
     pub(super) fn choose_blends(&self, leading: Occasion, mut learned: Blends) -> Blends {
         use BlendPart::*;
         let weights = match (self.kind, leading) {
-            (RowKind::Similar, Occasion::InView) => BlendPart::weigh(&[
+            (RowKind::Similar, Occasion::InView) => BlendPart::list_weights(&[
                 (Model, 0.1),
                 (Vectors, 0.3),
                 (RecentTexts, 0.1),
@@ -166,7 +166,7 @@ impl<'a> RequestedRow<'a> {
                 (Rising, 0.001),
                 (New, 0.001),
             ]),
-            (RowKind::Together | RowKind::Cart, Occasion::InView) => BlendPart::weigh(&[
+            (RowKind::Together | RowKind::Cart, Occasion::InView) => BlendPart::list_weights(&[
                 (Model, 0.02),
                 (Vectors, 0.005),
                 (RecentTexts, 0.005),
@@ -177,8 +177,8 @@ impl<'a> RequestedRow<'a> {
                 (Rising, 0.001),
                 (New, 0.001),
             ]),
-            (RowKind::Popular, _) => BlendPart::weigh(&[(Popular, 1.0)]),
-            (RowKind::Trending, _) => BlendPart::weigh(&[(Popular, 0.002), (Rising, 1.0)]),
+            (RowKind::Popular, _) => BlendPart::list_weights(&[(Popular, 1.0)]),
+            (RowKind::Trending, _) => BlendPart::list_weights(&[(Popular, 0.002), (Rising, 1.0)]),
             (RowKind::New | RowKind::Again, _) => Default::default(),
             _ => return learned,
         };

@@ -1,4 +1,4 @@
-//! The table of all sources of candidates: the name of each, its weight, and what users are told about it.
+//! The table of all sources of candidates: the name of each, its weight, and its texts for users.
 
 use bailiwick_core::ranking::{BlendPart, Occasion};
 
