@@ -62,7 +62,9 @@ fn list_advice(claims: &TokenClaims, rules: &IssuerRules) -> Vec<String> {
             let (resource, scope) = word.rsplit_once('/')?;
             scope.parse::<TokenScope>().ok().map(|_| format!("{resource}/"))
         });
-    if let Some(prefix) = prefixed.next().filter(|_| named.is_empty()) {
+    if let Some(prefix) = prefixed.next()
+        && named.is_empty()
+    {
         advice.push(format!("the scopes are not understood: set scope_prefix = {prefix:?}"));
     }
     let dropped = rules.scopes.iter().flat_map(|allowed| named.difference(allowed));

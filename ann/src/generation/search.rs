@@ -232,7 +232,9 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let on_finished = |index: usize, scratch: &SearchScratch, stats: beam::SearchStats| {
             let query = queries.get(index).copied().unwrap_or_default();
             let found = self.rescore_output(query, plan, stats, scratch, accepts);
-            if let Some(slot) = all.get_mut(index).filter(|_| found.best.len() == self.params.k) {
+            if let Some(slot) = all.get_mut(index)
+                && found.best.len() == self.params.k
+            {
                 *slot = Some(found);
             }
         };

@@ -18,7 +18,9 @@ impl Tombstones {
         let deleted_bits: Vec<AtomicU64> =
             (0..slots.div_ceil(64)).map(|_| AtomicU64::new(0)).collect();
         // The bits beyond the last slot are set. A search then looks for a tombstone there and finds none.
-        if let Some(last) = deleted_bits.last().filter(|_| !slots.is_multiple_of(64)) {
+        if let Some(last) = deleted_bits.last()
+            && !slots.is_multiple_of(64)
+        {
             last.store(u64::MAX << (slots % 64), Ordering::Relaxed);
         }
         Self { deleted_bits, tombstones: (0..slots).map(|_| Tombstone::new_live()).collect() }

@@ -101,7 +101,9 @@ impl<T: Plain> DerefMut for HugePageBuf<T> {
 
 impl<T: Plain> Drop for HugePageBuf<T> {
     fn drop(&mut self) {
-        if let Some(layout) = buffer_layout::<T>(self.len).filter(|_| self.len > 0) {
+        if let Some(layout) = buffer_layout::<T>(self.len)
+            && self.len > 0
+        {
             // SAFETY: `zeros` allocated this block with the same layout. Nothing uses it afterwards.
             unsafe { dealloc(self.start.as_ptr().cast(), layout) };
         }

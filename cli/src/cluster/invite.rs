@@ -174,8 +174,8 @@ impl OperatorSession {
         }
         let is_unknown =
             |domain: &&bailiwick_core::ids::DomainId| !folder.dir.join(domain.as_str()).is_dir();
-        if let Some(other) =
-            folder.bundle.domains.keys().find(is_unknown).filter(|_| nodes.is_empty())
+        if let Some(other) = folder.bundle.domains.keys().find(is_unknown)
+            && nodes.is_empty()
         {
             return Err(OperationError::refused(format!(
                 "this node would found a cluster beside that of {other}: copy {other}/roster.toml from its operator into the folder"

@@ -218,13 +218,15 @@ fn write_verdict(
         "Made-up persons have used {calls} routes, and {} nodes were searched.",
         nodes.len()
     )?;
-    for hit in hits.iter().filter(|_| !is_self_test) {
-        let v1::ResidencyHit { node, home, what, store, .. } = hit;
-        writeln!(
-            out,
-            "LEAK: {node} has the {what} of a person of {home} in: {}",
-            hit.file.as_ref().unwrap_or(store)
-        )?;
+    if !is_self_test {
+        for hit in hits.iter() {
+            let v1::ResidencyHit { node, home, what, store, .. } = hit;
+            writeln!(
+                out,
+                "LEAK: {node} has the {what} of a person of {home} in: {}",
+                hit.file.as_ref().unwrap_or(store)
+            )?;
+        }
     }
     verdict.problems.iter().try_for_each(|problem| writeln!(out, "NOT PROVEN: {problem}"))?;
     match (verdict.ok, is_self_test) {

@@ -103,9 +103,11 @@ pub fn release_revenue<const NAMES: usize, const ARMS: usize>(
     let (mut released, mut months) = (Vec::new(), BTreeMap::<_, RevenueCells<NAMES, ARMS>>::new());
     for (day, cells) in days.into_iter().filter(|(day, _)| *day < today) {
         let (shown, month) = (fold_by_row(cells.clone(), k_min), day_to_month(day));
-        for (names, arms) in cells.into_iter().filter(|_| *month.end() < today) {
-            if !(0..=NAMES).any(|kept| shown.contains_key(&keep_names(names.clone(), kept))) {
-                add_arms(months.entry(*month.start()).or_default(), names, &arms);
+        if *month.end() < today {
+            for (names, arms) in cells {
+                if !(0..=NAMES).any(|kept| shown.contains_key(&keep_names(names.clone(), kept))) {
+                    add_arms(months.entry(*month.start()).or_default(), names, &arms);
+                }
             }
         }
         released.push((CensusPeriod::Day(day), shown));

@@ -169,7 +169,9 @@ impl DatasetBuilder {
         });
         let mut title = replace_control_chars(title);
         title.truncate(title.floor_char_boundary(limits::TITLE_BYTES_MAX));
-        if let Some(item) = items.get_mut(index).filter(|_| !title.is_empty()) {
+        if let Some(item) = items.get_mut(index)
+            && !title.is_empty()
+        {
             item.title = title;
         }
     }

@@ -139,7 +139,9 @@ impl ColumnMap {
 
     /// Keeps one column of prices, and tells the total of a line from that of its order.
     pub(crate) fn settle_amounts(&mut self, table: &Table, options: &ReadOptions) {
-        if let Some(&price) = self.columns_of(Price).first().filter(|_| !options.is_chosen(Price)) {
+        if let Some(&price) = self.columns_of(Price).first()
+            && !options.is_chosen(Price)
+        {
             // Amazon's `item-price` is that of all pieces.
             let is_total =
                 table.column_name(price) == "item-price" && !options.is_chosen(LineTotal);

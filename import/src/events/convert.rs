@@ -139,7 +139,9 @@ impl<'a> EventConverter<'a> {
 
     fn read_amount(&mut self, line: u64, cells: &StringRecord) -> LineAmount {
         let (amount, remark) = self.file.read_amount(cells, self.read_value(cells, Currency));
-        if let Some(remark) = remark.filter(|_| self.find_undone_state(cells).is_none()) {
+        if let Some(remark) = remark
+            && self.find_undone_state(cells).is_none()
+        {
             self.remarks.add_row(line, remark);
         }
         amount
@@ -298,7 +300,9 @@ impl<'a> EventConverter<'a> {
     /// Hashes what happened. The line is no part of it, so a later export of the same events adds nothing.
     fn derive_id(&self, event: &EventRow, written_item: &str, cells: &StringRecord) -> String {
         let own_id = self.read_value(cells, EventId);
-        if let Some(id) = own_id.filter(|_| self.file.layout.is_native) {
+        if let Some(id) = own_id
+            && self.file.layout.is_native
+        {
             return id.to_owned();
         }
         let value = event.value.map(|value| value.to_string());

@@ -42,7 +42,9 @@ impl EventSurvey {
         }
         let Some(RowAction::Event(kind)) = layout.read_action(cells) else { return };
         self.has_ratings |= kind == "rate";
-        if let Some(rating) = value(Rating).and_then(parse_rating).filter(|_| kind == "rate") {
+        if let Some(rating) = value(Rating).and_then(parse_rating)
+            && kind == "rate"
+        {
             self.ratings.add_rating(line, rating);
         }
         if let Some(name) = value(Kind).filter(|name| *name != kind) {

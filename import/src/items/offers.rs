@@ -87,7 +87,9 @@ impl ItemLayout {
                     .entry("currency".into())
                     .or_insert(Some(ItemValue::Text(code.into())));
             }
-            if let Some((_, regular)) = cheapest.filter(|_| self.has_regular_prices()) {
+            if let Some((_, regular)) = cheapest
+                && self.has_regular_prices()
+            {
                 item.attributes.insert(REGULAR_PRICE.to_owned(), regular.map(ItemValue::Number));
             }
         }

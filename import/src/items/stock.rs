@@ -47,7 +47,9 @@ impl StockLayout {
         };
         if !options.is_chosen(Stock) {
             let counts = columns.columns_of(Available).iter().copied().find(has_counts);
-            if let Some(column) = counts.filter(|_| !options.is_chosen(Available)) {
+            if let Some(column) = counts
+                && !options.is_chosen(Available)
+            {
                 columns.reassign_column(column, Stock);
             }
             // A product with variants has no pieces of its own, so the shop's verdict beats the count.

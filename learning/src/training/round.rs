@@ -167,7 +167,9 @@ impl TrainingRound {
             let draws = root.derive_stream(tag);
             let targets = self.draw_targets(draws, taken);
             let number = draws.draw_below(u64::MAX, self.groups.into()) as usize;
-            if let Some(group) = groups.get_mut(number).filter(|_| !targets.is_empty()) {
+            if let Some(group) = groups.get_mut(number)
+                && !targets.is_empty()
+            {
                 group.user_indices.push(person);
                 let example = |target: u32| TrainingExample {
                     user_index: person,

@@ -182,7 +182,9 @@ impl Ledger {
             LawChange::Pack(file) => {
                 (report.kind, report.source) = ("pack".into(), Some(file.text().to_owned()));
                 let stored = self.packs.get(file.pack(), file.version());
-                if let Some(stored) = stored.filter(|_| draft.phase == DraftPhase::Settled) {
+                if let Some(stored) = stored
+                    && draft.phase == DraftPhase::Settled
+                {
                     report.state = self.pack_state(stored, today).to_owned();
                 }
                 if draft

@@ -176,7 +176,8 @@ impl BackupWriter {
         if let Some(error) = join_all(Vec::from_iter(groups)).await.into_iter().flatten().next() {
             return Err(BackupError::other(format!("the rewrite waits for the backup: {error}")));
         }
-        if let Some(expiry) = expiry.filter(|_| self.parts.learning.leads_domain())
+        if let Some(expiry) = expiry
+            && self.parts.learning.leads_domain()
             && let Err(error) = self.store.expire_decisions(expiry).await
         {
             tracing::warn!(%error, "the decisions in the backup did not expire");

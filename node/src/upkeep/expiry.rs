@@ -56,7 +56,7 @@ impl Upkeep {
                 continue;
             }
             if let Some(days) = find_clock_jump(group.reader(), self.now())
-                .filter(|_| order != ScanOrder::NowByThisClock)
+                && order != ScanOrder::NowByThisClock
             {
                 return Err(Failure::new(
                     ErrorKind::Stale,

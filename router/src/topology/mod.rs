@@ -243,7 +243,9 @@ impl ClusterViewCell {
             let parse = |(pack, host): (&String, &String)| pack.parse().ok().zip(host.parse().ok());
             let packs = packs.with_hosts(topology.hosts.iter().filter_map(parse).collect());
             view.policy_cache = Arc::default();
-            if let Some(own) = old.own_packs.as_ref().filter(|_| !is_authority) {
+            if let Some(own) = old.own_packs.as_ref()
+                && !is_authority
+            {
                 view.packs = PackSet::for_rollout(own, &packs);
             } else {
                 view.own_packs = Some(packs.clone());

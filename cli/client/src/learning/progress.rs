@@ -75,7 +75,9 @@ impl RunProgress {
 #[must_use]
 pub fn format_progress(run: &v1::LearningRun) -> String {
     let v1::LearningRun { phase, done, rounds, attempts, items, domains, why, .. } = run;
-    if let Some(why) = why.as_ref().filter(|_| run.lacks_people) {
+    if let Some(why) = why.as_ref()
+        && run.lacks_people
+    {
         return format!("no personal model: {why}");
     }
     let mut line = format!("{phase}: round {done} of {rounds}, {items} items");

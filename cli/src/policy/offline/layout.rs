@@ -71,8 +71,8 @@ impl PackLayout {
     fn add_table(&mut self, prefix: &str, table: &DeTable<'_>) {
         for (key, value) in sort_keys(prefix, table) {
             let inner = format!("{prefix}{key}.");
-            if let Some(entries) =
-                value.get_ref().as_array().filter(|_| is_entry_list(value.get_ref()))
+            if let Some(entries) = value.get_ref().as_array()
+                && is_entry_list(value.get_ref())
             {
                 for entry in entries {
                     let start = entry.span().start;

@@ -143,11 +143,14 @@ impl<'t> PackReader<'t> {
     ) -> PackSection<'a, 'i> {
         let section = PackSection { path, display_path, table, byte_offset: span.start };
         let allowed = schema::allowed_field_names(self.fields, &section.path);
-        for (key, _) in section.table.iter().filter(|_| !allowed.contains(&"*")) {
-            let name: &str = key.get_ref();
-            if !allowed.contains(&name) {
-                let message = format!("no such field; the fields here are {}", allowed.join(", "));
-                self.report_error(key.span().start, &section.display_path(name), "", message);
+        if !allowed.contains(&"*") {
+            for (key, _) in section.table.iter() {
+                let name: &str = key.get_ref();
+                if !allowed.contains(&name) {
+                    let message =
+                        format!("no such field; the fields here are {}", allowed.join(", "));
+                    self.report_error(key.span().start, &section.display_path(name), "", message);
+                }
             }
         }
         section

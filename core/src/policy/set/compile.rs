@@ -147,11 +147,13 @@ impl PackSet {
         // `DE` and `DE-BY` also find the packs `EU` and `EU-DE-BY` of schema 1.
         let old_packs: Vec<_> =
             self.packs().filter(|file| file.schema() == 1).map(PackFile::pack).collect();
-        for short in respelled_codes().filter(|_| !old_packs.is_empty()) {
-            let prefix = format!("{}-", short.to_canonical());
-            let parts = old_packs.iter().filter_map(|pack| pack.as_str().strip_prefix(&prefix));
-            codes.extend(parts.filter_map(|part| format!("{short}-{part}").parse().ok()));
-            codes.insert(short);
+        if !old_packs.is_empty() {
+            for short in respelled_codes() {
+                let prefix = format!("{}-", short.to_canonical());
+                let parts = old_packs.iter().filter_map(|pack| pack.as_str().strip_prefix(&prefix));
+                codes.extend(parts.filter_map(|part| format!("{short}-{part}").parse().ok()));
+                codes.insert(short);
+            }
         }
         codes
     }

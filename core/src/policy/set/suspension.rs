@@ -38,10 +38,13 @@ impl PackSet {
             }
         }
         let codes = rules.files().map(|file| file.pack()).chain([place]);
-        for code in codes.filter(|_| !self.suspended_places.is_empty()) {
-            let code = code.to_canonical();
-            let holding = code.prefixes().filter_map(|prefix| self.suspended_places.get(prefix));
-            signals = holding.fold(signals, |all, own| all.union(*own));
+        if !self.suspended_places.is_empty() {
+            for code in codes {
+                let code = code.to_canonical();
+                let holding =
+                    code.prefixes().filter_map(|prefix| self.suspended_places.get(prefix));
+                signals = holding.fold(signals, |all, own| all.union(*own));
+            }
         }
         signals
     }

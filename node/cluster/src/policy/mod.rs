@@ -88,7 +88,9 @@ impl PolicyResolver {
                 head.position <= own.position() || agreed_at.elapsed() > self.leases.duration
             });
             let was_disputed = self.is_disputed.swap(dispute.is_some(), Ordering::Relaxed);
-            if let Some((peer, _)) = dispute.filter(|_| !was_disputed) {
+            if let Some((peer, _)) = dispute
+                && !was_disputed
+            {
                 tracing::error!(%peer, "a node of this domain has another ledger; STRICT holds");
             }
             ticks.tick().await;

@@ -109,7 +109,9 @@ impl Column {
         }
         condition.all.chunks(1).for_each(|text| *rows &= self.find_any(text));
         *rows -= self.find_any(&condition.not);
-        if let Some(range) = condition.range.filter(|_| !rows.is_empty()) {
+        if let Some(range) = condition.range
+            && !rows.is_empty()
+        {
             *rows &= self.numbers.find_range(range);
         }
     }

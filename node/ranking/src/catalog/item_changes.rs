@@ -173,8 +173,8 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
     let is_sku = item.item != values.item;
     if is_sku {
         let other = fields.iter().map(String::as_str).find(|field| *field != "available");
-        if let Some(field) =
-            other.or(values.skus.first().map(|_| "sku_details")).filter(|_| !create)
+        if let Some(field) = other.or(values.skus.first().map(|_| "sku_details"))
+            && !create
         {
             return Err(format!("a SKU has no `{field}`; change its item `{}`", item.item));
         }

@@ -83,7 +83,9 @@ impl RunCoordinator {
             }
             let at = usize::try_from(failures).ok().and_then(|at| at.checked_rem(nodes.len()));
             let node = at.and_then(|at| nodes.get(at));
-            if let Some(node) = node.filter(|_| own || failures < FAILURES_MAX) {
+            if let Some(node) = node
+                && (own || failures < FAILURES_MAX)
+            {
                 participants.insert(domain.clone(), (*node).clone());
             }
         }

@@ -43,8 +43,8 @@ impl FederatedLearning {
         }
         let plan = view.plan_circles(asked.or(self.settings.circles.as_ref()), budget);
         // A setting outlives changes of the law, so its circles may fall apart. But noise would then be spent in vain.
-        if let Some((circle, refusal)) =
-            plan.refusals.first().filter(|_| asked.is_some() || budget.is_some())
+        if let Some((circle, refusal)) = plan.refusals.first()
+            && (asked.is_some() || budget.is_some())
         {
             return Err(Failure::invalid_field(
                 "circles",

@@ -90,7 +90,9 @@ impl DomainCounts {
         let (number_of, mut daily) = (|item: &ItemId| numbering.number_of(item), BTreeMap::new());
         for (item, count) in groups.iter().flat_map(|group| &group.items) {
             by_item.add_count([number_of(item)].into_iter(), count);
-            if let Some(item) = number_of(item).filter(|_| count.recent > 0.0) {
+            if let Some(item) = number_of(item)
+                && count.recent > 0.0
+            {
                 let none =
                     DailyCount { item, users: 0, day: count.recent_day, recent: 0.0, total: 0.0 };
                 add_daily(daily.entry(item).or_insert(none), count);

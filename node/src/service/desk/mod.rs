@@ -118,13 +118,15 @@ impl UserService {
             Ok::<_, Failure>(caller)
         };
         let mut found = Vec::new();
-        for issuer in issuers.iter().filter(|_| issuers.len() > 1) {
-            let caller = to_caller(issuer)?;
-            let user = self.users.locate_user(&caller).await?;
-            if self.is_known(&caller, &user).await?
-                || has_traces(user.shard.group.reader(), &user.key)?
-            {
-                found.push(issuer);
+        if issuers.len() > 1 {
+            for issuer in issuers.iter() {
+                let caller = to_caller(issuer)?;
+                let user = self.users.locate_user(&caller).await?;
+                if self.is_known(&caller, &user).await?
+                    || has_traces(user.shard.group.reader(), &user.key)?
+                {
+                    found.push(issuer);
+                }
             }
         }
         let refuse = |words: String| Err(Failure::invalid_field("issuer", words));

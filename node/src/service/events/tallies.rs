@@ -105,7 +105,9 @@ impl EventService {
         }
         let (outcome, refused) = self.count_reactions(&request.events, &errors).await?;
         errors.extend(refused);
-        if let Some(first) = errors.first().filter(|_| errors.len() == request.events.len()) {
+        if let Some(first) = errors.first()
+            && errors.len() == request.events.len()
+        {
             return Err(Failure::invalid_field(&first.field, &first.error));
         }
         let CommandOutcome { accepted, duplicates, .. } = outcome;

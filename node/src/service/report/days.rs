@@ -103,9 +103,11 @@ impl<'a> DaySums<'a> {
                 CensusPeriod::Day(day) => day,
                 CensusPeriod::Month(day) => *day_to_month(day).end(),
             };
-            for (names, [revenue]) in cells.into_iter().filter(|_| last_day >= first) {
-                let amounts = [(currency.clone(), revenue)].into();
-                self.add_cell(period, names, &LineSums { amounts, ..LineSums::default() });
+            if last_day >= first {
+                for (names, [revenue]) in cells {
+                    let amounts = [(currency.clone(), revenue)].into();
+                    self.add_cell(period, names, &LineSums { amounts, ..LineSums::default() });
+                }
             }
         }
     }

@@ -149,7 +149,9 @@ impl UserAccess {
         let asked_at = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
         let (user, before) = (user.with_origin(ChangeOrigin::Link), self.read_known(user)?);
         let after = self.merge_choices(&user, claim, asked_at).await?;
-        if let Some(facts) = after.facts.as_ref().filter(|_| after.facts != before.facts) {
+        if let Some(facts) = after.facts.as_ref()
+            && after.facts != before.facts
+        {
             self.store_facts(&user, facts, asked_at).await?;
         }
         Ok(after)

@@ -110,7 +110,9 @@ fn expire_user(
         if let Some(head) = &mut writer.head {
             (head.profile, head.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
         }
-        if let Some(head) = writer.head.as_mut().filter(|_| keeps_only_wishes) {
+        if let Some(head) = writer.head.as_mut()
+            && keeps_only_wishes
+        {
             (head.consent, head.facts) = head.list_wishes();
             batch.delete(UsersRowKind::Merged.user_row_key(user));
         }

@@ -39,7 +39,9 @@ impl<'a> UndoableEvents<'a> {
 
     /// Notes an event that the command itself stores.
     pub(super) fn add_event(&mut self, event: &UserEvent) {
-        if let Some(events) = self.events.as_mut().filter(|_| self.items.contains(&event.item)) {
+        if let Some(events) = self.events.as_mut()
+            && self.items.contains(&event.item)
+        {
             events.push(event.clone());
         }
     }
@@ -83,8 +85,8 @@ impl<'a> UndoableEvents<'a> {
             writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
         }
         let left = Vec::from_iter(events.iter().filter(|event| event.item == undo.item).cloned());
-        if let Some(head) =
-            writer.head.as_mut().filter(|_| !left.iter().any(UserEvent::is_positive))
+        if let Some(head) = writer.head.as_mut()
+            && !left.iter().any(UserEvent::is_positive)
         {
             head.counted_days.remove(undo.item.as_str());
         }

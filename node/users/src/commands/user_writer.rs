@@ -124,7 +124,9 @@ impl UserWriter {
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
         let mut head = (batch.log_version() >= LogVersion::EXPIRY).then(UserHead::default);
-        if let Some(head) = head.as_mut().filter(|_| batch.log_version() >= LogVersion::PERSONS) {
+        if let Some(head) = head.as_mut()
+            && batch.log_version() >= LogVersion::PERSONS
+        {
             // New rows don't bring back a user who has moved away.
             let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
             let left_at = tombstone.as_ref().and_then(find_departure);
@@ -178,7 +180,9 @@ impl UserWriter {
 
     /// Notes that the user did something at that time.
     pub(super) fn note_use(&mut self, at: UnixMillis) {
-        if let Some(head) = self.head.as_mut().filter(|_| self.origin != ChangeOrigin::Link) {
+        if let Some(head) = self.head.as_mut()
+            && self.origin != ChangeOrigin::Link
+        {
             head.used_ms = head.used_ms.max(Some(at.0));
         }
     }

@@ -44,7 +44,9 @@ pub(super) fn mark_presence(mut schemas: Map<String, Value>) -> Value {
                     .for_each(|kind| *kind = json!([kind.take(), "null"])),
             }
         }
-        if let Some(schema) = schema.as_object_mut().filter(|_| !required.is_empty()) {
+        if let Some(schema) = schema.as_object_mut()
+            && !required.is_empty()
+        {
             schema.insert("required".to_owned(), required.into());
         }
     }
