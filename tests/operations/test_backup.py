@@ -9,7 +9,7 @@ import time
 import unittest
 from datetime import UTC, datetime
 
-from harness import PROGRAM, Load, Process, call, eventually, put_items, require, start_dev
+from harness import Load, Process, call, eventually, put_items, require, start_dev
 from machines import OPERATOR_ADDRESS, shell
 from test_traps import EU, GRANT, OperatedCluster
 
