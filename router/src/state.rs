@@ -33,7 +33,7 @@ use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
 use crate::metrics::RouterMetrics;
 use crate::topology::{ClusterView, ClusterViewCell, NodeConnector};
-use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
+use crate::upstream::lease::renew_lease;
 
 /// The retry delay after a rejection because of overload.
 pub(crate) const OVERLOADED_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -47,6 +47,8 @@ const UNREAD_BYTES_MAX: usize = 256 << 20;
 const PEER_BODIES_MIN: usize = 64;
 /// A request waits at most this long for the quota of its server key.
 const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The longest wait for the nodes to tell a new server key. It is enough to try three of them.
+const KEY_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The parts of a router, except its ports.
 pub struct RouterParts {
@@ -154,9 +156,10 @@ impl RouterState {
     ) -> Result<AdmittedRequest, Rejection> {
         self.tokens.fetch_missing_key(&head.headers).await;
         let bearer = admitted_request::parse_bearer_token(&head.headers).ok().flatten();
-        // The key may have been created a moment ago.
-        if bearer.is_some_and(|bearer| self.tokens.lacks_server_key(bearer)) {
-            let _ = timeout(LEASE_TIMEOUT, renew_lease(self)).await;
+        if let Some(bearer) = bearer
+            && self.tokens.lacks_server_key(bearer)
+        {
+            self.ask_for_key(bearer).await?;
         }
         let admitted = self.admit_head(operation, head)?;
         if let Some((key, _)) = &admitted.server_key {
@@ -164,6 +167,17 @@ impl RouterState {
             self.key_quotas.wait_for_turn(key, 1, deadline).await?;
         }
         Ok(admitted)
+    }
+
+    /// Asks the nodes for a key that may have been created a moment ago. If none answers, the key may be a true one.
+    async fn ask_for_key(&self, bearer: &str) -> Result<(), Failure> {
+        let wanted_at = Instant::now();
+        let _ = timeout(KEY_WAIT_MAX, renew_lease(self)).await;
+        let is_answered = self.cluster_view.current().keys_asked_at >= Some(wanted_at);
+        if is_answered || !self.tokens.lacks_server_key(bearer) {
+            return Ok(());
+        }
+        Err(Failure::unavailable("no node of this domain tells the server keys; try again"))
     }
 
     fn admit_head(&self, operation: Operation, head: &Parts) -> Result<AdmittedRequest, Rejection> {

@@ -1,14 +1,23 @@
 //! `bailiwick key`: the server keys of backends.
 
+use std::time::Duration;
+
 use bailiwick_auth::{TokenScope, generate_server_key};
 use bailiwick_core::ids::{Issuer, NodeName, UnixMillis};
+use bailiwick_proto::edge::KnownNode;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1::ServerKey;
 use clap::{Args, Subcommand};
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
 
 use super::OperatorSession;
 use super::args::AccessArgs;
 use crate::setup::{OperationError, print_line};
+
+/// The time that a node gets to learn of a key. One that is down delays the command by as much.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(3);
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
@@ -159,8 +168,16 @@ impl OperatorSession {
     async fn state_at_all_nodes(&self, action: Action) -> Result<(), OperationError> {
         self.state(action.clone()).await?;
         if let Ok(survey) = self.fetch_report().await {
-            let _ = self.apply_everywhere(&survey, &action).await;
+            join_all(self.own_nodes(&survey).map(|node| self.insist_at(node, &action))).await;
         }
         Ok(())
+    }
+
+    /// Repeats the statement for a short time at a node that is busy, or whose ledger is behind.
+    async fn insist_at(&self, node: &KnownNode, action: &Action) {
+        let deadline = Instant::now() + CATCH_UP_TIME_MAX;
+        while self.send_to(node, action.clone()).await.is_err() && Instant::now() < deadline {
+            sleep(CATCH_UP_PAUSE).await;
+        }
     }
 }

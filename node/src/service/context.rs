@@ -58,6 +58,8 @@ pub struct ServiceContext {
     pub policy: Arc<PolicyResolver>,
     /// The issuers whose tokens count.
     pub token_verifier: TokenVerifier,
+    /// Held while the verifier takes the keys of the ledger.
+    pub key_adoption: parking_lot::Mutex<()>,
     /// Signs the tokens that server keys mint.
     pub signer: Arc<DomainSigner>,
     /// Seals the labels of lists into their `log_id`.

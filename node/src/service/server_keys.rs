@@ -17,6 +17,8 @@ use super::{ServiceContext, UserService};
 
 impl ServiceContext {
     pub(super) fn adopt_server_keys(&self) {
+        // Otherwise a slow request could put back the keys of a ledger that it read before a change.
+        let _turn = self.key_adoption.lock();
         let ledger = self.policy.read_ledger();
         self.token_verifier.adopt_server_keys(ledger.fingerprint(), ledger.list_minters());
     }

@@ -428,6 +428,7 @@ impl StartContext<'_> {
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),
             token_verifier,
+            key_adoption: Default::default(),
             signer: Arc::clone(&self.signer),
             log_id_key: LogIdKey::new(keys.cluster_key),
             anonymous_service: self.config.anonymous_service,

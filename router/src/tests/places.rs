@@ -153,6 +153,17 @@ async fn a_node_without_a_lease_does_not_keep_others_from_granting_one() {
     rig.end().await;
 }
 
+/// A backend gives up at a 401, but its key may have been created a moment ago.
+#[tokio::test]
+async fn a_key_is_called_unknown_only_after_the_domain_has_answered() {
+    let rig = rig("eu", "EU-DE").await;
+    let headers = [("authorization", "Bearer bwk_eu_new")];
+    assert_eq!(rig.send("POST", RECOMMEND.1, &headers, "{}").await.0, 401);
+    rig.domain("eu").for_each(|node| node.set(Script::NoLease));
+    assert_eq!(rig.send("POST", RECOMMEND.1, &headers, "{}").await.0, 503);
+    rig.end().await;
+}
+
 #[tokio::test]
 async fn only_a_trusted_proxy_says_where_a_request_is_made() {
     let strict = rig("us", "US-NY").await;

@@ -68,6 +68,8 @@ pub(crate) struct ClusterView {
     pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
     /// The server keys as the nodes of this domain last told them, with their version.
     pub(crate) server_keys: Arc<(u64, Vec<v1::ServerKey>)>,
+    /// The time at which the router last asked for the keys, and got an answer.
+    pub(crate) keys_asked_at: Option<Instant>,
     /// The time at which the router asked for this view.
     pub(crate) asked_at: Option<Instant>,
     /// The packs as the nodes of this domain last told them.
@@ -178,6 +180,7 @@ impl ClusterViewCell {
             public_drafts: Arc::new([]),
             suspensions: Arc::new([]),
             server_keys: Arc::default(),
+            keys_asked_at: None,
             asked_at: None,
             own_packs: None,
             source_domain: None,
@@ -228,6 +231,7 @@ impl ClusterViewCell {
             ..ClusterView::clone(&old)
         };
         if is_authority {
+            view.keys_asked_at = Some(asked);
             view.edge_urls = self.merge_edge_urls(topology.edges);
             for node in &view.nodes {
                 let site = &node.endpoint.site;
