@@ -32,7 +32,7 @@
 //!   ├─ ParticipantClient ── direct call ────────────> Participant ─> MaskedContributor ─> MaskedUpdate
 //!   ├─ ParticipantClient ── stream, serve_session ──> Participant ─> MaskedContributor ─> MaskedUpdate
 //!   │
-//!   ├─ SecureAggregator: the sum of all updates ─> core::learning::TrainingRun
+//!   ├─ SecureAggregator: the sum of all updates ─> bailiwick_learning::TrainingRun
 //!   ├─ checkpoint ─> control: NoteCheckpoint ─> the next coordinator, if this one is lost
 //!   └─ ModelFile ──> control: finish ──> review at home ──> control: adopt ──> maintain_served_model
 //! ```

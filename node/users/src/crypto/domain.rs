@@ -177,6 +177,21 @@ mod tests {
         assert_eq!(key(1, "issuer", "alice"), key(1, "issuer", "alice"));
     }
 
+    /// Stored rows and receipts depend on these bytes.
+    #[test]
+    fn a_user_s_key_and_digest_never_change() {
+        let digest =
+            UserDigest::from_identity(&"issuer".parse().unwrap(), &"alice".parse().unwrap());
+        assert_eq!(
+            data_encoding::HEXLOWER.encode(&key(1, "issuer", "alice").0),
+            "df7f4dc99e354ed116873fda1941b67103ed9263903406e050922c1f7feac229"
+        );
+        assert_eq!(
+            data_encoding::HEXLOWER.encode(digest.as_bytes()),
+            "bb7d160d80c01957cbc3f3f2a1c8722fd8a967244992c2e1a63e8fe76956f798"
+        );
+    }
+
     #[test]
     fn people_spread_over_slots() {
         let secret = DomainSecret::new(&SecretKey::new([1; 32]));

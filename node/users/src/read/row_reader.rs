@@ -1,6 +1,6 @@
 //! The rows of a users group: those of this node's replica, or the part of them that was fetched from another node.
 //!
-//! A read of rows that were not fetched fails, and is noted. [`bailiwick_node::shards::GroupAccess`] then fetches them, and
+//! A read of rows that were not fetched fails, and is noted. The node then fetches them, and
 //! reads again. So one function serves both kinds, and missing rows never pass for no rows.
 
 use std::collections::BTreeMap;
