@@ -124,6 +124,8 @@ rpc_methods! {
     DomainLaw = 283, "domain_law";
     /// Asks a node to heed a statement of the sender's domain.
     StatementNotice = 284, "statement_notice";
+    /// Asks a domain whether it is a user's former home.
+    FormerHome = 285, "former_home";
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

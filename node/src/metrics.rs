@@ -72,6 +72,7 @@ impl Collector for NodeMetrics {
         self.encode_machine(&mut encoder)?;
         self.encode_upkeep(&mut encoder)?;
         self.encode_audit(&mut encoder)?;
+        self.encode_stages(&mut encoder)?;
         self.encode_ages(&mut encoder)
     }
 }
@@ -87,6 +88,14 @@ impl NodeMetrics {
         self.0.mesh.metrics().register(&mut registry);
         registry.register_collector(Box::new(self));
         registry
+    }
+
+    fn encode_stages(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (name, help) = ("list_cpu_seconds", "Processor time of lists by stage, from a sample");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        self.0.context.stage_meter.estimate_times().try_for_each(|(stage, time)| {
+            ConstCounter::new(time.as_secs_f64()).encode(family.encode_family(&[("stage", stage)])?)
+        })
     }
 
     fn encode_audit(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {

@@ -91,45 +91,63 @@ function showImpressions(data, impressions) {
   fill("#shown", rows, "Nothing is on record.");
 }
 
-function showChoices({ consent: { consent, toggle }, blocked }) {
+/** Adds a line about the entries that a list leaves out. */
+function countRest(selector, count) {
+  if (count > LISTED_MAX) find(selector).append(build("li", "muted", `${count - LISTED_MAX} more are in the download.`));
+}
+
+function showChoices({ consent: { consent, sensitive, toggle }, blocked }) {
   const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => "Your choice holds from now on.");
   const hasConsent = ["granted", "parental"].includes(consent);
   fill("#choices", [
     hasConsent
       ? buildRow("You consent to a profile.", "", buildButton("Withdraw", "consent", choose({ consent: "withdrawn" })))
-      : buildRow("You have given no consent.", "", buildButton("Consent", "to a profile", choose({ consent: "granted" }))),
+      : buildRow(consent === "none" ? "You have given no consent." : "You refuse a profile.", "", buildButton("Consent", "to a profile", choose({ consent: "granted" })),
+          ...(consent === "none" ? [buildButton("Refuse", "a profile", choose({ consent: "refused" }))] : [])),
+    ...(sensitive === "yes" ? [buildRow("You allow the use of sensitive traits.", "", buildButton("Withdraw", "sensitive traits", choose({ sensitive: "no" })))] : []),
     toggle === "off"
       ? buildRow("Personal lists are off.", "", buildButton("Switch on", "personal lists", choose({ toggle: "on" })))
-      : buildRow("Personal lists are not off.", "", buildButton("Switch off", "personal lists", choose({ toggle: "off" }))),
+      : buildRow("You have not switched personal lists off.", "", buildButton("Switch off", "personal lists", choose({ toggle: "off" }))),
     ...blocked.slice(0, LISTED_MAX).map((item) =>
       buildRow(titleOf(item), "You have hidden this.", buildButton("Show again", titleOf(item), () => send([{ item, kind: "unblock" }], "It may be shown again.")))),
   ]);
 }
 
-async function showPlace({ found, visitor_slices }) {
+async function showPlace({ found, visitor_slices, guests }) {
   const { edges } = await call("GET", "/v1/edges");
   const own = edges.find(({ url }) => new URL(url).origin === location.origin);
   const home = own ? `Your data are stored in ${nameDomain(own.domain)}, encrypted.` : "Your data are stored in your home region, encrypted.";
   const abroad = visitor_slices.map((domain) => ` What you did in ${nameDomain(domain)} is stored there, as its law demands.`);
-  find("#where").textContent = found ? home + abroad.join("") : "Nothing is stored about you.";
+  const devices = guests.length ? " That includes what you did on a device before you logged in." : "";
+  find("#where").textContent = found ? home + devices + abroad.join("") : "Nothing is stored about you.";
 }
 
 async function load() {
   const data = await call("GET", "/v1/me/export");
   const disliked = new Set(data.profile.filter(({ kind }) => kind === "dislike").map(({ item }) => item));
   const isFirst = ({ item }, at, all) => all.findIndex((other) => other.item === item) === at;
-  const liked = data.profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst).slice(0, LISTED_MAX);
-  const impressions = data.events.filter(({ kind }) => kind === "impression").slice(-LISTED_MAX).reverse();
+  const allLiked = data.profile.filter(({ item, kind }) => kind in DEEDS && !disliked.has(item)).filter(isFirst);
+  const events = [data, ...data.guests].flatMap((part) => part.events);
+  const allShown = events.filter(({ kind }) => kind === "impression").sort((one, other) => new Date(other.at) - new Date(one.at));
+  const [liked, impressions] = [allLiked, allShown].map((all) => all.slice(0, LISTED_MAX));
   const named = new Set([...[...liked, ...impressions].map(({ item }) => item), ...data.blocked.slice(0, LISTED_MAX)]);
   const fetchItem = (item) => call("GET", `/v1/items/${encodeURIComponent(item)}`).then((found) => items.set(item, found), () => {});
   await Promise.all([showPlace(data), ...[...named].filter((item) => !items.has(item)).map(fetchItem)]);
   showLikes(data, liked);
   showImpressions(data, impressions);
   showChoices(data);
-  fill("#complaints", data.complaints.map(({ text, answer, due_at }) => buildRow(text, answer ? `Answer: ${answer}` : `You get an answer by ${formatDay(due_at)}.`)));
+  countRest("#likes", allLiked.length);
+  countRest("#shown", allShown.length);
+  countRest("#choices", data.blocked.length);
+  fill("#complaints", [data, ...data.guests].flatMap((part) => part.complaints).map(({ text, answer, due_at }) => buildRow(text, answer ? `Answer: ${answer}` : `You get an answer by ${formatDay(due_at)}.`)));
   const claims = Uint8Array.from(atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
   const { sub, child } = JSON.parse(new TextDecoder().decode(claims));
   return `This page is about the user “${child ?? sub}”. If that is not you, close it. Don't pass its link on.`;
+}
+
+function describeErasure({ id, found, not_asked }) {
+  const elsewhere = not_asked.length ? ` If you lived in ${not_asked.map(nameDomain).join(" or ")} before, ask for an erasure there too.` : "";
+  return (found === false ? "Nothing was stored about you." : `Your data are deleted. Your receipt is ${id}.`) + elsewhere;
 }
 
 async function show() {
@@ -151,6 +169,6 @@ find("#download").onclick = () => act(async () => saveFile("my-data.json", JSON.
 find("#reset").onclick = () =>
   confirm("Forget what you did and liked? This can't be undone.") && act(() => call("POST", "/v1/me/reset", {}).then(() => "You start afresh."));
 find("#erase").onclick = () =>
-  confirm("Erase all your data? This can't be undone.") && act(() => call("DELETE", "/v1/me").then(({ id }) => `Your data are deleted. Your receipt is ${id}.`));
+  confirm("Erase all your data? This can't be undone.") && act(() => call("DELETE", "/v1/me").then(describeErasure));
 find("#notice").onclick = () => find("#notice").replaceChildren();
 show();

@@ -129,6 +129,8 @@ exports! {
     peer::Handover,
     peer::FormerErasureRequest,
     peer::FormerErasureAnswer,
+    peer::FormerHomeRequest,
+    peer::FormerHomeAnswer,
     peer::InstructionNotice,
     peer::InstructionAnswer,
     peer::StatusRequest,

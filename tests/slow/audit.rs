@@ -8,6 +8,8 @@ use bailiwick_cli_client::dev::TokenArgs;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
 use bailiwick_tests::person::{TestUser, recommend_request};
+use bytes::Bytes;
+use http::Method;
 use serde_json::{Value, json};
 
 use crate::BINARY;
@@ -29,7 +31,7 @@ pub fn run_audit(cluster: &Cluster, words: &[&str]) -> Value {
 }
 
 fn check_residency(cluster: &Cluster) {
-    // Each node has two foreign persons, and each of them leaks in seven ways and by a second key.
+    // The self-test has nine processes of its own. Each has two foreign persons, and each of them leaks in seven ways and by a second key.
     let planted = run_audit(cluster, &["residency", "--self-test"]);
     assert_eq!(
         (&planted["problems"], planted["hits"].as_array().unwrap().len()),
@@ -38,7 +40,7 @@ fn check_residency(cluster: &Cluster) {
     // As on a real cluster: one address, and a token for each domain.
     let tokens = ["IN", "EU-DE", "US-CA"].map(|home| {
         cluster.mint_token(&TokenArgs {
-            scope: "audit:read".into(),
+            scope: "cluster:admin".into(),
             ..cluster.token_args("audrey", home)
         })
     });
@@ -93,7 +95,9 @@ async fn data_stay_home_and_no_node_can_change_its_past() {
         assert!(found.contains(words) && found.contains(name), "{found}");
     }
     fs::write(&path, bytes).unwrap();
-    assert_eq!(run_audit(&cluster, &["verify"])["ok"], true);
+    let erased = TestUser::new(&cluster, "user-0", "EU-DE").client_at("eu");
+    assert!(erased.send(Method::DELETE, "/v1/me", Bytes::new()).await.unwrap().status.is_success());
+    assert_eq!(run_audit(&cluster, &["replay"])["ok"], true, "an erasure changes no record");
 
     cluster.stop_node(&node).await;
     let verdict = run_audit(&cluster, &["verify"]);

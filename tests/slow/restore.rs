@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bailiwick_proto::v1;
 use bailiwick_tests::cluster::Cluster;
-use bailiwick_tests::person::TestUser;
+use bailiwick_tests::person::{TestUser, recommend_request};
 use bailiwick_tests::wait::eventually;
 use bytes::Bytes;
 use http::Method;
 use serde_json::json;
 
 use crate::BINARY;
+use crate::audit::run_audit;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -71,7 +72,7 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
-    let [backup, early] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [backup, early, logs] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let (folder, eu) = (backup.path().to_str().unwrap(), backup.path().join("eu"));
     let mut cluster = Cluster::start_with_flags(BINARY, &["--backup", folder]);
     let joe = TestUser::new(&cluster, "joe", "US-CA");
@@ -87,6 +88,11 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     for domain in ["eu", "us", "in"] {
         back_up(&cluster, domain).await;
     }
+    // The domain seals a decision whose file the backup will lack.
+    copy_folder(&eu.join("decisions"), logs.path());
+    joe.recommend("eu", &recommend_request(1)).await;
+    assert_eq!(run_audit(&cluster, &["verify"])["ok"], true);
+    back_up(&cluster, "eu").await;
     operate(&cluster, "key revoke shop").unwrap();
     copy_folder(&eu, early.path());
     let erased = joe.client_at("us").send(Method::DELETE, "/v1/me", Bytes::new()).await.unwrap();
@@ -95,6 +101,7 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     back_up(&cluster, "us").await;
     cluster.stop();
     copy_folder(early.path(), &eu);
+    copy_folder(logs.path(), &eu.join("decisions"));
     std::fs::write(eu.join("decisions/.DS_Store"), "").unwrap();
     std::fs::create_dir(eu.join("decisions/@eaDir")).unwrap();
 
@@ -106,4 +113,7 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     assert_eq!(count_events_in_eu(&joe).await, 1);
     wait_for_slice(&joe, &receipt.id).await;
     assert_eq!(count_events_in_eu(&joe).await, 0);
+    let replay = run_audit(&cluster, &["replay"]);
+    let europe = &replay["domains"][0];
+    assert!(replay["ok"] == true && europe["lost_bytes"].as_u64() > Some(0), "{replay}");
 }

@@ -10,7 +10,8 @@ use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
 
 use crate::backend::{connect, expect, expect_refusal};
-use crate::erasure::{erase, settle, stored_abroad};
+use crate::erasure::{erase, held_in, move_home, settle, stored_abroad};
+use crate::merge::{create_users, merge};
 use crate::{BINARY, cluster};
 
 const FIND: &str = "POST /v1/users/find";
@@ -173,6 +174,87 @@ async fn a_complaint_gets_one_answer_and_its_words_go_with_the_person() {
     let case = find_case("answered").await;
     assert_eq!([&case["by"], &case["place"]], ["olga", "EU-AT"]);
     assert_eq!(case["complaint"], Value::Null);
+}
+
+async fn complain(user: &TestUser<'_>) -> String {
+    let client = user.client_at(&user.home_domain());
+    let id = expect(&client, "POST /v1/me/complaints", json!({"text": "Why?"})).await["id"].take();
+    format!("POST /v1/requests/{}/answer", id.as_str().unwrap())
+}
+
+#[tokio::test]
+async fn a_guest_and_its_complaint_are_found_under_the_account() {
+    let [account, guest] = create_users("desk", "US-TX").await;
+    let (officer, about) =
+        (connect_officer("us", "US").await, |id| json!({"user": id, "home": "US-TX"}));
+    guest.send_event("1", "like", "a").await;
+    let route = complain(&guest).await;
+    merge(&account, &guest).await;
+    guest.send_event("2", "view", "b").await;
+    expect(&officer, &route, json!({"answer": "It is popular."})).await;
+    assert_eq!(account.export().await.unwrap().complaints[0].answer(), "It is popular.");
+    let found = expect(&officer, FIND, about("desk-account")).await;
+    assert_eq!([&found["guests"], &found["events"]], [1, 2]);
+    let found = expect(&officer, FIND, about("desk-guest")).await;
+    assert!(
+        found["is_guest"] == true && !found["cases"].to_string().contains("complaint"),
+        "{found}"
+    );
+}
+
+#[tokio::test]
+async fn a_former_home_is_found_and_keeps_a_complaint_until_its_answer() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, "maya", home));
+    let (officer, about) =
+        (connect_officer("in", "IN").await, json!({"user": "maya", "home": "IN"}));
+    let look = async || {
+        let mut found = expect(&officer, FIND, about.clone()).await;
+        (found["found"].take(), found["former_homes"].take())
+    };
+    settle(&old, json!({"consent": "granted"})).await;
+    let route = complain(&old).await;
+    // With the wrong home, staff learn where to ask, and can erase nothing there.
+    assert_eq!(look().await, (json!(false), json!([{"domain": "us", "is_erasable": false}])));
+
+    new.set_consent(json!({"consent": "granted"})).await;
+    let moved = move_home(&new, json!({})).await;
+    assert!(moved.former_homes[0].left_behind[0].contains("a complaint waits"), "{moved:?}");
+    expect(&connect_officer("us", "US").await, &route, json!({"answer": "So."})).await;
+    let left = expect(&new.client_at("us"), "GET /v1/me/export/local", Value::Null).await;
+    assert_eq!(left["complaints"][0]["answer"], "So.");
+    assert_eq!(look().await, (json!(true), json!([{"domain": "us", "is_erasable": true}])));
+    expect(&officer, "POST /v1/users/erase", about.clone()).await;
+    let is_gone = || async {
+        Some(held_in(&new, "us").await).filter(|it| it == "none").ok_or("rows".to_owned())
+    };
+    eventually("the former home has erased", Duration::from_secs(60), is_gone).await;
+}
+
+#[tokio::test]
+async fn an_erasure_finds_a_person_whom_only_a_former_home_has() {
+    let cluster = cluster().await;
+    let [old, new] = ["US-TX", "IN"].map(|home| TestUser::new(cluster, "ravi-left", home));
+    settle(&old, json!({"consent": "granted"})).await;
+    assert_eq!(erase(&new).await.found, Some(true));
+}
+
+#[tokio::test]
+async fn only_an_admin_starts_a_search_and_only_for_what_a_node_has_drawn() {
+    let cluster = cluster().await;
+    let reader = TokenArgs { scope: "audit:read".into(), ..cluster.token_args("audrey", "EU-DE") };
+    let reader = connect("eu", &cluster.mint_token(&reader)).await;
+    for route in ["POST /v1/audit/probes", "POST /v1/audit/residency"] {
+        expect_refusal(&reader, route, json!({}), 403, "cluster:admin").await;
+    }
+    let mut made_up =
+        expect(&cluster.operator_client("us"), "POST /v1/audit/probes", json!({})).await;
+    let mut forged = made_up["probe"].take().as_str().unwrap().to_owned();
+    forged.replace_range(16..17, if forged[16..].starts_with('A') { "B" } else { "A" });
+    for probe in [forged.as_str(), "anna@example.org"] {
+        let (admin, request) = (cluster.operator_client("eu"), json!({"probes": [probe]}));
+        expect_refusal(&admin, "POST /v1/audit/residency", request, 400, "probes must come").await;
+    }
 }
 
 #[tokio::test]

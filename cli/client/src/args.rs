@@ -39,6 +39,13 @@ impl std::fmt::Debug for RouterArgs {
 }
 
 impl RouterArgs {
+    /// Returns the flags that name the cluster of `bailiwick dev` in a folder.
+    #[must_use]
+    pub fn from_layout(layout: &StateLayout) -> Self {
+        let dir = layout.root().to_owned();
+        Self { router: None, token: Vec::new(), token_file: Vec::new(), ca_file: None, dir }
+    }
+
     /// Returns the layout of the development cluster in `--dir`.
     #[must_use]
     pub fn layout(&self) -> StateLayout {

@@ -2,7 +2,8 @@
 
 use std::io::{IsTerminal as _, Write, stdout};
 
-use bailiwick_cli_client::{ApiClient, ClientError};
+use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs};
+use bailiwick_demo::dev::TempCluster;
 use bailiwick_pages::console::render_audit_file;
 use bailiwick_proto::v1;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -10,7 +11,7 @@ use serde_json::json;
 
 use super::{RightsError, StaffArgs, residency, write_json};
 
-/// The subcommands of `bailiwick audit`. Each needs the scope `audit:read`, and a token for each domain that it covers.
+/// The subcommands of `bailiwick audit`. Each needs a token with the scope `audit:read` for each domain that it covers.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AuditCommand {
     /// Find any record of the decision log that was changed, dropped or moved.
@@ -25,7 +26,7 @@ pub(crate) enum AuditCommand {
         #[command(flatten)]
         period: PeriodArgs,
     },
-    /// Let made-up persons use every edge, and search the other domains for their traces.
+    /// Let made-up persons use every edge, and search the other domains for their traces. Needs `cluster:admin`.
     Residency(ResidencyArgs),
 }
 
@@ -45,7 +46,7 @@ pub(crate) struct PeriodArgs {
 /// The flags of `audit residency`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ResidencyArgs {
-    /// Plant a leak of each kind on each node, and fail unless each is found.
+    /// Start a cluster of its own, plant a leak of each kind on each node, and fail unless each is found.
     #[arg(long)]
     self_test: bool,
     #[command(flatten)]
@@ -59,6 +60,11 @@ impl PeriodArgs {
             Some(format!("{name}={}", utf8_percent_encode(value.as_ref()?, NON_ALPHANUMERIC)))
         };
         format!("/v1/audit/{check}?{}", Vec::from_iter(pairs.filter_map(encode)).join("&"))
+    }
+
+    async fn connect_auditors(&self) -> Result<Vec<ApiClient>, ClientError> {
+        let empty_day = "/v1/audit/verify?from=2000-01-01&to=2000-01-01";
+        self.staff.connect_auditors(async |client| client.get(empty_day).await).await
     }
 
     /// Joins the pages of one domain.
@@ -76,6 +82,7 @@ impl PeriodArgs {
             whole.files += page.files;
             whole.records += page.records;
             whole.unsealed_bytes += page.unsealed_bytes;
+            whole.lost_bytes += page.lost_bytes;
             whole.replayed += page.replayed;
             whole.skipped += page.skipped;
             whole.findings.extend(page.findings);
@@ -89,7 +96,7 @@ impl PeriodArgs {
 
     async fn check_logs(&self, check: &str, out: &mut impl Write) -> Result<(), RightsError> {
         let mut domains = Vec::new();
-        for client in self.staff.connect_auditors().await? {
+        for client in self.connect_auditors().await? {
             domains.push(self.audit_domain(&client, check).await?);
         }
         let ok = domains.iter().all(|audit| audit.ok);
@@ -112,7 +119,7 @@ impl PeriodArgs {
             );
         }
         let mut domains = Vec::<v1::AuditReport>::new();
-        for client in self.staff.connect_auditors().await? {
+        for client in self.connect_auditors().await? {
             domains.push(client.get(&self.to_path("report", ("place", place))).await?);
         }
         if place.is_some() && domains.iter().any(|report| !report.residents.is_empty()) {
@@ -145,6 +152,13 @@ fn write_log_audit(out: &mut impl Write, audit: &v1::LogAudit, check: &str) -> s
     if *unsealed_bytes > 0 {
         writeln!(out, "  No head covers the last {unsealed_bytes} bytes yet.")?;
     }
+    if audit.lost_bytes > 0 {
+        writeln!(
+            out,
+            "  A restore has lost {} sealed bytes, which the backup lacked.",
+            audit.lost_bytes
+        )?;
+    }
     audit.missing_nodes.iter().try_for_each(|node| {
         writeln!(out, "  {node} does not answer, so its log is not checked.")
     })?;
@@ -157,8 +171,15 @@ impl AuditCommand {
             Self::Verify(period) => period.check_logs("verify", out).await,
             Self::Replay(period) => period.check_logs("replay", out).await,
             Self::Report { place, period } => period.write_report(&place, out).await,
-            Self::Residency(ResidencyArgs { self_test, staff }) => {
-                residency::run_audit(&staff, self_test, out).await
+            Self::Residency(ResidencyArgs { self_test: false, staff }) => {
+                residency::run_audit(&staff, false, out).await
+            }
+            Self::Residency(ResidencyArgs { self_test: true, staff }) => {
+                let own = TempCluster::start_processes().await?;
+                let staff = StaffArgs { cluster: RouterArgs::from_layout(own.layout()), ..staff };
+                let verdict = residency::run_audit(&staff, true, out).await;
+                own.stop().await;
+                verdict
             }
         }
     }

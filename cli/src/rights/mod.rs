@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs};
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_demo::dev::DevError;
 use bailiwick_proto::v1;
 use serde_json::Value;
 
@@ -23,6 +24,8 @@ const DEADLINE: Duration = Duration::from_secs(300);
 pub(crate) enum RightsError {
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error(transparent)]
+    Dev(#[from] DevError),
     #[error("the output can't be written: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
@@ -46,19 +49,20 @@ impl StaffArgs {
     }
 
     /// Returns a client for each auditor. Several tokens are of several domains, so each finds the edge that takes it.
-    async fn connect_auditors(&self) -> Result<Vec<ApiClient>, ClientError> {
+    /// `knock` is a call that costs little, and needs the scope of the command.
+    async fn connect_auditors(
+        &self,
+        knock: impl AsyncFn(&ApiClient) -> Result<Value, ClientError>,
+    ) -> Result<Vec<ApiClient>, ClientError> {
         let mut clients = self.connect()?;
-        let ([first, _, ..], nothing) = (clients.as_slice(), v1::ResidencyRequest::default())
-        else {
-            return Ok(clients);
-        };
+        let [first, _, ..] = clients.as_slice() else { return Ok(clients) };
         if clients.iter().any(|client| client.address() != first.address()) {
             return Ok(clients);
         }
         let edges: v1::ListEdgesResponse = first.get("/v1/edges").await?;
         for client in &mut clients {
             for edge in &edges.edges {
-                match client.post::<_, Value>("/v1/audit/residency", &nothing).await {
+                match knock(client).await {
                     Err(error) if error.kind() == ErrorKind::Refused => {
                         *client = client.with_address(&edge.url)?
                     }

@@ -81,9 +81,6 @@ impl UserCommand {
             return Ok(writeln!(out)?);
         }
         if action == "erase" {
-            for domain in parse_response::<v1::ErasureReceipt>(&raw)?.not_asked {
-                writeln!(out, "Domain {domain} was not asked whether it is a former home.")?;
-            }
             raw = ask_desk(&clients, "find", &request).await?;
         }
         let summary: v1::UserSummary = parse_response(&raw)?;

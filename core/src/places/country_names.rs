@@ -267,11 +267,15 @@ pub fn name_country(code: &str) -> Option<String> {
     };
     let names = COUNTRY_CODES.iter().filter(|(_, own)| *own == code).map(|(name, _)| *name);
     let name = names.max_by_key(|name| USUAL_NAMES.split(',').any(|usual| usual == *name))?;
+    Some(capitalize_name(name))
+}
+
+pub(super) fn capitalize_name(name: &str) -> String {
     let capitalize = |word: &str| match (word, word.split_at_checked(1)) {
         ("and" | "of", _) | (_, None) => word.to_owned(),
         (_, Some((first, rest))) => first.to_uppercase() + rest,
     };
-    Some(Vec::from_iter(name.split(' ').map(capitalize)).join(" "))
+    Vec::from_iter(name.split(' ').map(capitalize)).join(" ")
 }
 
 /// Returns the country that a domain is named after, as a sentence has it: `Canada`, `the United States`. Any other

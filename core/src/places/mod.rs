@@ -3,6 +3,8 @@
 mod country_names;
 mod written_place;
 
+use std::collections::BTreeSet;
+
 use crate::ids::{IdError, Jurisdiction};
 
 pub use country_names::{find_country_code, name_country, name_domain};
@@ -96,16 +98,37 @@ const CANADIAN_PROVINCES: [(&str, &str); 14] = [
     ("yukon", "YT"),
 ];
 
+fn list_states(country: &str) -> &'static [(&'static str, &'static str)] {
+    match country {
+        "US" => &US_STATES,
+        "CA" => &CANADIAN_PROVINCES,
+        _ => &[],
+    }
+}
+
 /// Returns the code of a state of `US` or a province of `CA` by its English name, such as `NY`.
 #[must_use]
 pub fn find_state_code(country: &str, name: &str) -> Option<&'static str> {
-    let states: &[_] = match country {
-        "US" => &US_STATES,
-        "CA" => &CANADIAN_PROVINCES,
-        _ => return None,
-    };
     let name = name.trim().to_lowercase();
-    states.iter().find(|(known, _)| *known == name).map(|(_, code)| *code)
+    list_states(country).iter().find(|(known, _)| *known == name).map(|(_, code)| *code)
+}
+
+/// Returns the English name of a place: Austria for `EU-AT`, and California for `US-CA`.
+#[must_use]
+pub fn name_place_code(code: &str) -> Option<String> {
+    let own = code.strip_prefix("EU-").unwrap_or(code);
+    let Some((country, part)) = own.split_once('-') else { return name_country(own) };
+    let state = list_states(country).iter().rfind(|(_, own)| *own == part);
+    let state = state.map(|(name, _)| country_names::capitalize_name(name));
+    state.or_else(|| Some(format!("{}, {part}", name_country(country)?)))
+}
+
+/// Returns the codes of the members of `EU`, of the states of `US` or of the provinces of `CA`.
+#[must_use]
+pub fn list_parts(whole: &str) -> BTreeSet<String> {
+    let members = EU_MEMBERS.into_iter().filter(|_| whole == "EU");
+    let states = list_states(whole).iter().map(|(_, code)| *code);
+    members.chain(states).map(|part| format!("{whole}-{part}")).collect()
 }
 
 /// Returns the jurisdiction of a country (ISO 3166-1 alpha-2, or empty) and a region in free text.
@@ -126,6 +149,14 @@ pub fn resolve_jurisdiction(country: &str, region: &str) -> Result<Jurisdiction,
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_code_gets_the_name_of_its_country_or_state() {
+        let names = ["EU-AT", "US-CA", "US-DC", "EU", "EU-DE-BY"].map(name_place_code);
+        let expected = "Austria|California|District of Columbia|European Union|Germany, BY";
+        assert_eq!(names.map(Option::unwrap).join("|"), expected);
+        assert_eq!(name_place_code("minors"), None);
+    }
 
     #[test]
     fn places_fall_under_their_law() {

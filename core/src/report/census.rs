@@ -48,13 +48,16 @@ pub struct CensusCell {
     pub values: [MeanEstimate; ListMeasure::ALL.len()],
     /// The lists' items.
     pub items: ItemSketch,
+    /// The floor at the time of counting.
+    pub k_min: Option<u32>,
 }
 
 impl CensusCell {
     /// Adds another cell.
     pub fn add_cell(&mut self, other: &Self) {
         self.count += other.count;
-        self.people.0.iter_mut().zip(other.people.0).for_each(|(own, bits)| *own |= bits);
+        self.k_min = self.k_min.max(other.k_min);
+        self.people.add_people(&other.people);
         self.values.iter_mut().zip(&other.values).for_each(|(own, more)| own.add_all(more));
         other.items.0.iter().for_each(|hash| self.items.add_item(*hash));
     }
@@ -79,6 +82,9 @@ pub fn day_to_month(day: u32) -> RangeInclusive<u32> {
 
 /// Releases the cells of at least `k_min` people. `days` must all be closed. The smaller cells of one label join in their
 /// month, if `days` has all of that month.
+///
+/// A cell's own floor says whether it joins. Otherwise a new `k_min` would move a day into its month or out of it, and
+/// the two sums of that month would give away the rest.
 #[must_use]
 pub fn release_cells<L: Ord>(
     cells: impl IntoIterator<Item = (u32, L, CensusCell)>,
@@ -88,13 +94,13 @@ pub fn release_cells<L: Ord>(
     let mut released = BTreeMap::<_, CensusCell>::new();
     for (day, label, cell) in cells.into_iter().filter(|(day, ..)| days.contains(day)) {
         let (first, last) = day_to_month(day).into_inner();
-        if cell.people.count_people() >= k_min {
+        if cell.people.count_people() >= cell.k_min.unwrap_or(k_min) {
             released.insert((CensusPeriod::Day(day), label), cell);
         } else if days.contains(&first) && days.contains(&last) {
             released.entry((CensusPeriod::Month(first), label)).or_default().add_cell(&cell);
         }
     }
-    released.retain(|_, cell| cell.people.count_people() >= k_min);
+    released.retain(|_, cell| Some(cell.people.count_people()) >= cell.k_min.max(Some(k_min)));
     released
 }
 
@@ -129,6 +135,18 @@ mod tests {
         // With 30 refusers here, the two reports would give away the last day's.
         assert_eq!(count_released(0..=29), [("granted", 900)].into());
         assert_eq!(day_to_month(40), 31..=58);
+    }
+
+    #[test]
+    fn a_new_floor_withholds_cells_and_changes_none() {
+        // One day has 25 people, two have 10 others each, and the last has one.
+        let release = |k_min| {
+            let cells = (0..)
+                .zip([0..25, 30..40, 40..50, 50..51])
+                .map(|(day, people)| (day, (), CensusCell { k_min: Some(20), ..cell_of(people) }));
+            Vec::from_iter(release_cells(cells, &(0..=30), k_min).values().map(|cell| cell.count))
+        };
+        assert_eq!([5, 20, 22, 30].map(release), [vec![25, 21], vec![25, 21], vec![25], vec![]]);
     }
 
     #[test]

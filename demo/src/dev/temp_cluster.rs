@@ -1,4 +1,4 @@
-//! A real cluster in a temporary folder, for evaluations.
+//! A real cluster in a temporary folder, for evaluations and self-tests.
 
 use std::time::Duration;
 
@@ -8,8 +8,7 @@ use super::args::RunArgs;
 use super::create_spinner;
 use super::error::DevError;
 use super::plan::{self, ClusterPlan};
-use super::runtime::in_process::{self, InProcessCluster};
-use super::runtime::wait;
+use super::runtime::{ClusterMembers, in_process, processes, wait};
 
 /// The cluster stops within about this time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
@@ -18,7 +17,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 pub struct TempCluster {
     plan: ClusterPlan,
     tokens: DevTokenMinter,
-    cluster: InProcessCluster,
+    layout: StateLayout,
+    members: ClusterMembers,
     _dir: tempfile::TempDir,
 }
 
@@ -28,6 +28,26 @@ impl TempCluster {
     /// # Errors
     /// [`DevError`].
     pub async fn start() -> Result<Self, DevError> {
+        let start = async |plan: &ClusterPlan| {
+            in_process::start(plan, None).await.map(ClusterMembers::InProcess)
+        };
+        Self::start_with(start).await
+    }
+
+    /// Does the same with a process for each node and router.
+    ///
+    /// # Errors
+    /// [`DevError`].
+    pub async fn start_processes() -> Result<Self, DevError> {
+        let start = async |plan: &ClusterPlan| {
+            processes::start(plan, false).map(ClusterMembers::ChildProcesses)
+        };
+        Self::start_with(start).await
+    }
+
+    async fn start_with(
+        start: impl AsyncFnOnce(&ClusterPlan) -> Result<ClusterMembers, DevError>,
+    ) -> Result<Self, DevError> {
         let made = tempfile::Builder::new().prefix("bailiwick-").tempdir();
         let dir = made.map_err(DevError::io_error("create a folder in", &std::env::temp_dir()))?;
         let layout = StateLayout::new(&dir.path().join("state"));
@@ -53,17 +73,23 @@ impl TempCluster {
         };
         let plan = plan::prepare_cluster(&layout, &args)?;
         let progress = create_spinner("starting nodes and routers");
-        let cluster = in_process::start(&plan, None).await?;
+        let members = start(&plan).await?;
         let tokens = DevTokenMinter::open(&layout)?;
         wait::wait_until_ready(&plan, &tokens, &progress).await?;
         progress.finish_and_clear();
-        Ok(Self { plan, tokens, cluster, _dir: dir })
+        Ok(Self { plan, tokens, layout, members, _dir: dir })
     }
 
     /// Returns the plan, with the address of every process.
     #[must_use]
     pub fn plan(&self) -> &ClusterPlan {
         &self.plan
+    }
+
+    /// Returns the folder of the cluster's state.
+    #[must_use]
+    pub fn layout(&self) -> &StateLayout {
+        &self.layout
     }
 
     /// Returns the minter of tokens that the cluster accepts.
@@ -74,6 +100,6 @@ impl TempCluster {
 
     /// Stops the cluster and deletes its folder.
     pub async fn stop(self) {
-        self.cluster.stop(STOP_TIMEOUT).await;
+        self.members.stop(STOP_TIMEOUT).await;
     }
 }

@@ -173,6 +173,8 @@ fn a_product_has_the_currency_that_its_price_or_the_header_names() {
     check_catalog("id,title,price\na,Lamp,80.00 EUR", &expected);
     check_catalog("id;title;price\na;Lamp;80,00 €", &expected);
     check_catalog("id,title,Price (EUR)\na,Lamp,80", &expected);
+    let on_sale = ["a [] {currency:EUR,price:40.0,regular_price:80.0}"];
+    check_catalog("id,title,price,sale_price\na,Lamp,80 EUR,40 EUR", &on_sale);
     check_catalog("id,title,price\na,Lamp,$80", &["a [] {price:80.0}"]);
 }
 

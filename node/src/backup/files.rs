@@ -112,6 +112,9 @@ impl BackupStore {
     ) -> Result<(), BackupError> {
         let mut mirrored = BackupManifest { at_ms: now.0, ..BackupManifest::default() };
         let known = self.open_mirror(folder).await?;
+        // A new file continues the chain of an earlier one, whose end must not be missing then.
+        let may_wait =
+            round == BackupRound::Timed && files.keys().all(|name| known.files.contains_key(name));
         for (name, path) in files {
             // It may have expired meanwhile.
             let Ok((length, file)) =
@@ -121,9 +124,7 @@ impl BackupStore {
             };
             let copied = known.files.get(&name).copied().filter(|_| round != BackupRound::Full);
             let length = copied
-                .filter(|copied| {
-                    round == BackupRound::Timed && can_wait(*copied, length, known.at_ms, now)
-                })
+                .filter(|copied| may_wait && can_wait(*copied, length, known.at_ms, now))
                 .unwrap_or(length);
             if copied != Some(length) {
                 self.put_file(

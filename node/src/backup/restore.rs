@@ -3,7 +3,7 @@
 //! The groups' own state machines apply the log to its end. That repeats erasures, withdrawals and blocks. A last entry
 //! with a far higher term and index names the new member, so no revision of the lost cluster is ahead of it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
@@ -16,7 +16,7 @@ use bailiwick_net::ProcessIdentity;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::TERM_JUMP;
 use bailiwick_node_users::crypto::KeyRing;
-use bailiwick_node_users::decision_log::folder::find_place;
+use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, find_place, measure_files};
 use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
 use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_proto::store::BackupChain;
@@ -24,7 +24,9 @@ use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupStateMachine};
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
-use bailiwick_raft::types::{Entry, GroupMember, LogId, LogVersion, Membership, Vote};
+use bailiwick_raft::types::{
+    EncodedCommand, Entry, GroupMember, LogId, LogVersion, Membership, Vote,
+};
 use bailiwick_raft::wal::{LogOptions, RealDisk, WriteAheadLog};
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
@@ -54,6 +56,8 @@ struct NodeRestore {
     log: WriteAheadLog,
     store: StateStore,
     control: Arc<ControlState>,
+    /// The lengths of the restored files of decisions.
+    log_lengths: BTreeMap<String, u64>,
     report: Vec<String>,
 }
 
@@ -150,8 +154,11 @@ async fn restore_into(
         log,
         store,
         control: Arc::default(),
+        log_lengths: BTreeMap::new(),
         report: Vec::new(),
     };
+    restore.copy_files(path).await?;
+    let damaged_files = std::mem::take(&mut restore.report);
     let (mut has_other_domains, mut point) = (false, RecoveryPoint::default());
     for group in restore.backup.groups.clone() {
         if group.pinned_to().is_none() && has_other_domains {
@@ -167,9 +174,9 @@ async fn restore_into(
             continue;
         }
         point.note_group(&group, reached);
-        restore.take_over(&mut log, &mut machine).await.map_err(BackupError::other)?;
+        restore.take_over(&group, &mut log, &mut machine).await.map_err(BackupError::other)?;
     }
-    restore.copy_files(path).await?;
+    restore.report.extend(damaged_files);
     restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
     Ok(restore.report)
 }
@@ -213,7 +220,8 @@ impl NodeRestore {
         let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring)) {
             Ok(cipher) => Arc::new(
                 UsersMachine::new(cipher.into(), Arc::default())
-                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter)),
+                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
+                    .with_restored_logs(self.log_lengths.clone()),
             ),
             Err(_) => WideViews { control: Arc::clone(&self.control), ..WideViews::default() }
                 .build_machine(group),
@@ -307,6 +315,7 @@ impl NodeRestore {
 
     async fn take_over(
         &self,
+        group: &GroupId,
         log: &mut GroupLog,
         machine: &mut GroupStateMachine,
     ) -> std::io::Result<()> {
@@ -315,15 +324,18 @@ impl NodeRestore {
         let log_id =
             LogId::new_term_index(last.leader_id.term + TERM_JUMP, last.index + INDEX_JUMP);
         let member = GroupMember::new(self.identity.to_node_location(), reader.log_version());
-        let alone = Membership::new(
-            vec![BTreeSet::from([raft_id])],
-            std::collections::BTreeMap::from([(raft_id, member)]),
-        );
+        let alone =
+            Membership::new(vec![BTreeSet::from([raft_id])], BTreeMap::from([(raft_id, member)]));
         let entry = Entry {
             log_id,
             payload: EntryPayload::Membership(alone.map_err(std::io::Error::other)?),
         };
-        machine.apply(futures::stream::iter([Ok((entry, None))])).await?;
+        let fit_heads = group.pinned_to().map(|_| Entry {
+            log_id: LogId::new_term_index(log_id.leader_id.term, log_id.index - 1),
+            payload: EntryPayload::Normal(EncodedCommand::new(Vec::new())),
+        });
+        let entries = fit_heads.into_iter().chain([entry]).map(|entry| Ok((entry, None)));
+        machine.apply(futures::stream::iter(entries)).await?;
         machine.get_snapshot_builder().await.build_snapshot().await?;
         log.save_vote(&Vote::new(log_id.leader_id.term, raft_id)).await?;
         log.purge(log_id).await
@@ -350,6 +362,10 @@ impl NodeRestore {
                 }
             }
             durable::sync_dir(&dir).map_err(BackupError::other)?;
+        }
+        let logs = data_dir.join(DECISIONS_DIR);
+        if logs.exists() {
+            self.log_lengths = measure_files(&logs).map_err(BackupError::other)?;
         }
         Ok(())
     }

@@ -14,6 +14,9 @@ use tonic::Request;
 
 use super::ServiceContext;
 
+/// The issuer of the residency audit's made-up persons. No real user has it.
+pub(super) const PROBE_ISSUER: &str = "bailiwick-audit";
+
 /// A caller whose token, if there is one, was verified here.
 #[derive(Clone)]
 pub(super) struct VerifiedCaller {
@@ -83,6 +86,11 @@ impl VerifiedCaller {
     /// The issuer and subject of the token; `None` for an anonymous caller.
     pub(super) fn user_identity(&self) -> Option<(&Issuer, &Subject)> {
         self.verified.as_ref().map(|verified| (&verified.issuer, verified.user_subject()))
+    }
+
+    /// Returns whether this is a made-up person. Reports and the desk leave those out.
+    pub(super) fn is_probe(&self) -> bool {
+        self.user_identity().is_some_and(|(issuer, _)| issuer.as_str() == PROBE_ISSUER)
     }
 
     /// The user and the app that a consent receipt of this caller must name.

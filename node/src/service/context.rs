@@ -68,6 +68,7 @@ pub struct ServiceContext {
     pub anonymous_service: Service,
     /// The log of decisions.
     pub decision_log: DecisionLog,
+    pub(crate) stage_meter: super::stage_meter::StageMeter,
     /// Limits of reads and writes.
     pub time_limits: TimeLimits,
     /// The clock.

@@ -20,6 +20,7 @@ pub(crate) mod recommend;
 mod remote_domain;
 mod report;
 mod server_keys;
+mod stage_meter;
 mod user;
 mod user_controls;
 
@@ -39,6 +40,7 @@ pub use learning::TrainingService;
 pub use peer_calls::PeerCallHandler;
 pub use recommend::RecommendService;
 pub use remote_domain::RemoteDomainClient;
+pub(crate) use report::{ListMeter, UnsentCounts};
 pub use user::access::UserAccess;
 pub use user::revision_tracker::RevisionTracker;
 pub use user_controls::UserService;

@@ -96,6 +96,7 @@ impl PeerCallHandler {
             }
             RpcMethod::UserHandover => self.users.hand_over(from, decode_call(body)?).await,
             RpcMethod::UserHistory => self.users.send_history(from, decode_call(body)?).await,
+            RpcMethod::FormerHome => self.users.tell_former_home(from, decode_call(body)?).await,
             RpcMethod::FormerErasure => {
                 self.users.erase_former_user(from, decode_call(body)?).await
             }

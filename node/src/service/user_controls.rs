@@ -151,7 +151,7 @@ impl UserService {
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
         let (committed, applied) = self.users.propose_with_retry(&user.shard, build).await?;
         let consent = applied.consent.unwrap_or_default();
-        self.users.count_answers(caller, &before.unwrap_or_default().choices, &consent);
+        self.events.count_answers(caller, &before.unwrap_or_default().choices, &consent);
         // The receipt below is made here, so this replica must have the change.
         user.shard
             .group

@@ -75,7 +75,7 @@ impl NodeComponents {
             users: users(),
             revisions: revisions(),
             buffer: Arc::clone(&self.event_buffer),
-            unsent_lists: Default::default(),
+            unsent_counts: Default::default(),
             offload,
             clock_monitor: self.new_clock_monitor(),
             item_catalog: Arc::clone(&self.catalog),
@@ -142,6 +142,7 @@ impl NodeComponents {
             catalog: Arc::clone(&self.catalog),
             items: Arc::clone(items),
             events: Arc::clone(events),
+            list_meter: crate::service::ListMeter::new(&self.context.log_id_key),
             page_key: self.page_key.clone(),
             popularity_cache: PopularityCache::default(),
             ranking: config.ranking,
@@ -424,6 +425,7 @@ impl StartContext<'_> {
         let policy = PolicyResolver::new(control, domain.clone(), Arc::new(leases));
         let decisions_dir = self.config.data_dir.join(DECISIONS_DIR);
         Ok(ServiceContext {
+            stage_meter: Default::default(),
             identity: self.identity.clone(),
             local_domain: LocalDomain::from_certificate(domain.clone()),
             policy: Arc::new(policy),

@@ -294,9 +294,9 @@ impl Node {
         self.admin_address
     }
 
-    /// Hands the counts for the regulator's report to the domain. That needs a quorum, so nodes that stop together do it first.
+    /// Hands the counts for the reports to the domain. That needs a quorum, so nodes that stop together do it first.
     pub async fn hand_in_counts(&self, grace: Duration) {
-        let _ = tokio::time::timeout(grace, self.core.services.audit.flush_census()).await;
+        let _ = tokio::time::timeout(grace, self.core.services.events.flush_counts()).await;
     }
 
     /// Stops within about `grace`, in order, and says what it is doing.

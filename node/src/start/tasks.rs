@@ -78,7 +78,7 @@ impl NodeCore {
         );
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));
-        tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_list_tallies());
+        tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_counts());
         tasks.spawn_cancellable("errands", retry_remote_erasures(Arc::clone(&services.erasures)));
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
@@ -137,7 +137,6 @@ impl NodeCore {
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
         tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
-        tasks.spawn_cancellable("census", Arc::clone(&services.audit).maintain_census());
         tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());
         if let Some(backup) = &upkeep().backup {
             tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain_files());

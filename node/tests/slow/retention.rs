@@ -52,8 +52,9 @@ async fn hand_in_counts(world: &TestCluster) {
     let staff = |scope| world.caller("audrey", "US-CA", scope);
     let (events, audit) = (&world.services(NODE).events, &world.services(NODE).audit);
     events.get(request(staff("reports:read"), Default::default())).await.unwrap();
-    audit.report(request(staff("audit:read"), Default::default())).await.unwrap();
-    audit.verify(request(staff("audit:read"), Default::default())).await.unwrap();
+    let log =
+        audit.verify(request(staff("audit:read"), Default::default())).await.unwrap().into_inner();
+    assert!(log.ok && log.records > 0, "the log verifies while its oldest files expire: {log:?}");
 }
 
 /// One customer comes daily, and each day brings a visitor who never returns.

@@ -1,5 +1,6 @@
 //! The state machine of a users group.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bailiwick_proto::store::UsersOutcome;
@@ -8,8 +9,10 @@ use bailiwick_raft::store::machine::{CommandPosition, StateChange, StateMachine,
 use prost::Message as _;
 
 use super::commands::apply::apply_command;
+use super::commands::log_heads::reopen_cut_files;
 use super::commands::restored_part::AppliedPart;
 use super::popular::ItemPopularity;
+use super::rows::command_batch::CommandBatch;
 use super::rows::outcome::{ApplyError, CommandOutcome};
 use super::rows::row_cipher::RowCipher;
 
@@ -19,13 +22,14 @@ pub struct UsersMachine {
     cipher: Arc<RowCipher>,
     popularity: Arc<ItemPopularity>,
     part: AppliedPart,
+    restored_logs: Option<BTreeMap<String, u64>>,
 }
 
 impl UsersMachine {
     /// Creates a machine that seals and opens rows with `cipher` and keeps `popularity` up to date.
     #[must_use]
     pub fn new(cipher: Arc<RowCipher>, popularity: Arc<ItemPopularity>) -> Self {
-        Self { cipher, popularity, part: AppliedPart::All }
+        Self { cipher, popularity, part: AppliedPart::All, restored_logs: None }
     }
 
     /// Returns the machine that applies only a part of the log.
@@ -34,12 +38,26 @@ impl UsersMachine {
         Self { part, ..self }
     }
 
+    /// Returns the machine of a restore that has found decision files of these lengths. An empty command makes it fit
+    /// their heads to them. A running node can't do that, so it can't cut its own past.
+    #[must_use]
+    pub fn with_restored_logs(self, lengths: BTreeMap<String, u64>) -> Self {
+        Self { restored_logs: Some(lengths), ..self }
+    }
+
     fn try_apply(
         &self,
         at: CommandPosition,
         command: &[u8],
         view: &mut StateView<'_>,
     ) -> Result<UsersOutcome, ApplyError> {
+        if let Some(lengths) = &self.restored_logs
+            && command.is_empty()
+        {
+            let mut batch = CommandBatch::new(&self.cipher, view, at);
+            reopen_cut_files(&mut batch, lengths)?;
+            return batch.into_writes().commit(view).map(|()| UsersOutcome::default());
+        }
         let (writes, outcome) = apply_command(&self.cipher, at, command, view, self.part)?;
         writes.commit(view)?;
         Ok(outcome?.into())

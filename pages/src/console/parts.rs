@@ -1,12 +1,16 @@
 //! Small parts that several pages share.
 
+use std::collections::BTreeMap;
+
+use bailiwick_core::places::list_parts;
 use bailiwick_core::policy::{
     AlgorithmVariant, LawSentence, LegalStatus, PackFile, describe_variant,
 };
 use bailiwick_proto::v1;
 use maud::{Markup, Render, html};
 
-use super::text::{format_time, name_place, reveal_controls, variant_to_shade};
+use super::LawView;
+use super::text::{format_time, name_code, name_place, reveal_controls, variant_to_shade};
 
 pub(super) fn render_intro(title: impl Render, lead: impl Render) -> Markup {
     html! { .intro { h1 { (title) } p { (lead) } } }
@@ -72,6 +76,24 @@ pub(super) fn render_place_options(places: &[&PackFile], chosen: &str) -> Markup
             (name_place(file)) " (" (file.pack()) ")"
         }
     } }
+}
+
+/// Renders the places, and then their countries and states that have no pack of their own.
+pub(super) fn render_home_options(law: &LawView, places: &[&PackFile], chosen: &str) -> Markup {
+    let list_others = |whole: &PackFile| {
+        let parts = list_parts(whole.pack().as_str()).into_iter();
+        let others = parts.filter(|code| law.find_current(code).is_none());
+        BTreeMap::from_iter(others.map(|code| (name_code(&code), code)))
+    };
+    html! {
+        (render_place_options(places, chosen))
+        @for whole in places {
+            @let others = list_others(whole);
+            @if !others.is_empty() { optgroup label={ (name_place(whole)) ", without a pack of their own" } {
+                @for (name, code) in others { option value=(code) selected[code == chosen] { (name) " (" (code) ")" } }
+            } }
+        }
+    }
 }
 
 /// Renders the fields for the reason and the citation of a draft.

@@ -1,6 +1,6 @@
 //! Plain words for times, places and variants.
 
-use bailiwick_core::places::{name_country, name_domain};
+use bailiwick_core::places::{name_domain, name_place_code};
 use bailiwick_core::policy::{AlgorithmVariant, PackFile, Signal, describe_variant};
 use bailiwick_proto::v1;
 
@@ -51,15 +51,22 @@ pub(super) fn name_place(file: &PackFile) -> &str {
         .unwrap_or(file.title())
 }
 
-/// Names a place by its code: `EU-AT` is Austria, and `US-CA` is `United States, CA`. Other words stay.
+/// Names a place by its code. Other words stay.
 pub(super) fn name_code(code: &str) -> String {
-    let own = code.strip_prefix("EU-").unwrap_or(code);
-    let (country, part) = own.split_at(own.find('-').unwrap_or(own.len()));
-    name_country(country).map_or(code.to_owned(), |name| name + &part.replacen('-', ", ", 1))
+    name_place_code(code).unwrap_or_else(|| code.to_owned())
+}
+
+/// Names an age band as a sentence has it.
+pub(super) fn name_age(band: &str) -> String {
+    match band {
+        "18+" => "18 or older".to_owned(),
+        years => years.replace('-', " to "),
+    }
 }
 
 pub(super) fn name_suspension(suspension: &v1::PolicySuspension) -> String {
-    let place = suspension.place.clone().unwrap_or_else(|| format!("domain {}", suspension.domain));
+    let place =
+        suspension.place.as_deref().map_or_else(|| name_domain(&suspension.domain), name_code);
     let target = suspension
         .target
         .parse()
@@ -124,14 +131,5 @@ pub(super) fn variant_to_shade(variant: AlgorithmVariant) -> u8 {
         Variant::ExplicitOnly | Variant::Following => 1,
         Variant::SessionOnly | Variant::Contextual | Variant::PopularK | Variant::Editorial => 2,
         Variant::Silent => 3,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_code_gets_the_name_of_its_country() {
-        let names = ["EU-AT", "US-CA", "EU", "minors"].map(super::name_code);
-        assert_eq!(names, ["Austria", "United States, CA", "European Union", "minors"]);
     }
 }

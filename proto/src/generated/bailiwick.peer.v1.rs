@@ -379,6 +379,9 @@ pub struct Handover {
     /// True if a guest of the user has a history of its own. It can't come along.
     #[prost(bool, tag = "14")]
     pub has_guest_history: bool,
+    /// True if a complaint waits for its answer. Only this domain's staff can give it.
+    #[prost(bool, tag = "15")]
+    pub has_open_complaint: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChildAge {
@@ -454,6 +457,21 @@ pub struct FormerErasureRequest {
 pub struct FormerErasureAnswer {
     #[prost(bool, tag = "1")]
     pub had_user: bool,
+}
+/// Asks a domain whether the token's user was its resident.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormerHomeRequest {
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormerHomeAnswer {
+    /// Also false if the user's law keeps this fact from the asking domain.
+    #[prost(bool, tag = "1")]
+    pub has_user: bool,
+    /// True if the token may erase the user.
+    #[prost(bool, tag = "2")]
+    pub is_erasable: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {

@@ -1027,6 +1027,7 @@ pub struct CaseChange {
     pub row_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
     pub id: ::prost::alloc::vec::Vec<u8>,
+    /// From log version 13 on, a change without a row deletes the case and its complaint.
     #[prost(message, optional, tag = "3")]
     pub row: ::core::option::Option<CaseRow>,
 }
@@ -1096,8 +1097,11 @@ pub struct LogHeadRow {
     pub signature: ::prost::alloc::vec::Vec<u8>,
     #[prost(int64, tag = "5")]
     pub expires_ms: i64,
+    /// The sealed bytes that a restore has lost. The heads then begin anew.
+    #[prost(uint64, tag = "6")]
+    pub lost_bytes: u64,
 }
-/// Adds to the cells of the regulator's report.
+/// Adds to the cells of the regulator's report. Since log version 13, they come in an AggregateBody.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CensusChange {
     #[prost(message, repeated, tag = "1")]
@@ -1139,6 +1143,9 @@ pub struct CensusRow {
     /// The smallest keyed hashes of the lists' items.
     #[prost(fixed32, repeated, tag = "6")]
     pub items: ::prost::alloc::vec::Vec<u32>,
+    /// The domain's floor when the cell was counted.
+    #[prost(uint32, optional, tag = "7")]
+    pub k_min: ::core::option::Option<u32>,
 }
 /// Deletes what is past its time, and converts users of earlier log versions. One command does a bounded amount of work.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1363,9 +1370,11 @@ pub struct AggregateBody {
     /// From log version 11 on.
     #[prost(message, repeated, tag = "2")]
     pub tallies: ::prost::alloc::vec::Vec<TallyChange>,
-    /// From log version 13 on.
+    /// These two from log version 13 on.
     #[prost(message, repeated, tag = "3")]
     pub revenue: ::prost::alloc::vec::Vec<RevenueChange>,
+    #[prost(message, repeated, tag = "4")]
+    pub census: ::prost::alloc::vec::Vec<CensusRow>,
 }
 /// The facts about a list by which the report counts it. A `log_id` carries them, sealed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

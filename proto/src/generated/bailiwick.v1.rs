@@ -1379,6 +1379,9 @@ pub struct GuestExport {
     #[prost(message, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub profile: ::prost::alloc::vec::Vec<ProfileItem>,
+    #[prost(message, repeated, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub complaints: ::prost::alloc::vec::Vec<Complaint>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1668,7 +1671,7 @@ pub struct ErasureReceipt {
     #[prost(string, optional, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
-    /// False if the user's home had stored nothing. Absent until an upgrade is finalized.
+    /// False if neither the user's home nor a former one had stored anything. Absent until an upgrade is finalized.
     #[prost(bool, optional, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: ::core::option::Option<bool>,
@@ -1715,7 +1718,7 @@ pub struct Erasure {
     #[prost(string, optional, tag = "8")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
-    /// False if the user's home had stored nothing. Absent for an erasure of an earlier release.
+    /// False if neither the user's home nor a former one had stored anything. Absent for an erasure of an earlier release.
     #[prost(bool, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: ::core::option::Option<bool>,
@@ -10010,7 +10013,7 @@ pub struct UserSummary {
     #[prost(message, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub consent: ::core::option::Option<Consent>,
-    /// The numbers of things. With `has_more`, those of events and decisions are lower bounds.
+    /// The numbers of things, also under the user's guests. With `has_more`, those of events and decisions are lower bounds.
     #[prost(uint32, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub events: u32,
@@ -10044,6 +10047,38 @@ pub struct UserSummary {
     #[prost(message, repeated, tag = "14")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub cases: ::prost::alloc::vec::Vec<DeskCase>,
+    /// The guests that were merged into this account.
+    #[prost(uint32, tag = "15")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub guests: u32,
+    /// True if the user is the guest of an account. An erasure takes that account too.
+    #[prost(bool, tag = "16")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_guest: bool,
+    #[prost(message, repeated, tag = "17")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub former_homes: ::prost::alloc::vec::Vec<OtherHome>,
+    /// The domains that were not asked whether they have the user, since the law keeps the id from them.
+    #[prost(string, repeated, tag = "18")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub not_asked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The domains that were asked, and did not answer.
+    #[prost(string, repeated, tag = "19")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub unreachable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Another domain that stores the user as its resident.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OtherHome {
+    #[prost(string, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub domain: ::prost::alloc::string::String,
+    /// True if the user has moved from there, so that an erasure here reaches it. Otherwise only its own staff can erase.
+    #[prost(bool, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_erasable: bool,
 }
 /// One request or complaint. It names no user.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -10186,6 +10221,10 @@ pub struct LogAudit {
     #[prost(string, optional, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next: ::core::option::Option<::prost::alloc::string::String>,
+    /// The sealed bytes that a restore did not find in the backup. The rest of their files is sealed anew.
+    #[prost(uint64, tag = "13")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub lost_bytes: u64,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -10306,7 +10345,7 @@ pub struct AuditReport {
     #[prost(message, repeated, tag = "20")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub holdings: ::prost::alloc::vec::Vec<DataHolding>,
-    /// The nodes that are out of reach. Their last minute of counts may be missing.
+    /// The nodes that are out of reach. Their last counts may be missing.
     #[prost(string, repeated, tag = "21")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub silent_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -10410,7 +10449,7 @@ pub struct MeanInterval {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub high: f64,
 }
-/// The cases of one kind that arrived in the period. They are counted exactly.
+/// The requests of one kind that arrived in the period. They are counted exactly, each once, whoever acted on them.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11139,7 +11178,7 @@ pub mod audit_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Checks of the edge's domain. Needs the scope `audit:read`.
+    /// Checks of the edge's domain. Needs the scope `audit:read`, and for the audit of residency `cluster:admin`.
     #[derive(Debug, Clone)]
     pub struct AuditClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11374,7 +11413,7 @@ pub mod audit_server {
             tonic::Status,
         >;
     }
-    /// Checks of the edge's domain. Needs the scope `audit:read`.
+    /// Checks of the edge's domain. Needs the scope `audit:read`, and for the audit of residency `cluster:admin`.
     #[derive(Debug)]
     pub struct AuditServer<T> {
         inner: Arc<T>,

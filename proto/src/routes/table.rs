@@ -280,12 +280,12 @@ routes! {
     /// Making up a person for the audit of residency.
     CreateProbe, "create_probe", POST "/v1/audit/probes",
         "Audit/CreateProbe"(CreateProbeRequest) -> ResidencyProbe,
-        AUDIT;
+        RouteRules { access: OPERATE_CLUSTER, ..AUDIT };
 
     /// Looking for the made-up persons of other domains.
     AuditResidency, "audit_residency", POST "/v1/audit/residency",
         "Audit/Residency"(ResidencyRequest) -> ResidencyFindings,
-        AUDIT;
+        RouteRules { access: OPERATE_CLUSTER, ..AUDIT };
 
     /// Changing the length of the items' vectors.
     ResizeVectors, "resize_vectors", PUT "/v1/vectors",

@@ -94,6 +94,10 @@ impl LogVersion {
     pub const SALES: Self = Self(13);
     /// A named row's last change, its `fill`, and pins for one product.
     pub const ROW_CHANGES: Self = Self(13);
+    /// The counts of both reports in one command.
+    pub const REPORT_CELLS: Self = Self(13);
+    /// A complaint follows a guest to its account.
+    pub const MOVED_CASES: Self = Self(13);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(13);

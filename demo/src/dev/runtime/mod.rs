@@ -2,7 +2,7 @@
 
 pub(super) mod in_process;
 mod loopback;
-mod processes;
+pub(super) mod processes;
 pub(super) mod wait;
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(super) struct RunningCluster {
     port_tasks: TaskSupervisor,
 }
 
-enum ClusterMembers {
+pub(super) enum ClusterMembers {
     InProcess(in_process::InProcessCluster),
     ChildProcesses(processes::ChildProcesses),
 }
@@ -59,9 +59,15 @@ impl RunningCluster {
 
     pub(super) async fn stop(self, grace: Duration) {
         self.port_tasks.shutdown(grace).await;
-        match self.members {
-            ClusterMembers::InProcess(cluster) => cluster.stop(grace).await,
-            ClusterMembers::ChildProcesses(processes) => processes.stop(grace).await,
+        self.members.stop(grace).await;
+    }
+}
+
+impl ClusterMembers {
+    pub(super) async fn stop(self, grace: Duration) {
+        match self {
+            Self::InProcess(cluster) => cluster.stop(grace).await,
+            Self::ChildProcesses(processes) => processes.stop(grace).await,
         }
     }
 }

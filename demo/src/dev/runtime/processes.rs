@@ -17,7 +17,7 @@ const WORKERS_ENV_VAR: &str = "TOKIO_WORKER_THREADS";
 /// The pause before a process that ended by itself is started again.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 
-pub(super) struct ChildProcesses {
+pub(in crate::dev) struct ChildProcesses {
     tasks: TaskSupervisor,
 }
 
@@ -30,7 +30,10 @@ struct ProcessSpec {
     netns: Option<Netns>,
 }
 
-pub(super) fn start(plan: &ClusterPlan, no_restart: bool) -> Result<ChildProcesses, DevError> {
+pub(in crate::dev) fn start(
+    plan: &ClusterPlan,
+    no_restart: bool,
+) -> Result<ChildProcesses, DevError> {
     let binary =
         std::env::current_exe().map_err(DevError::io_error("find", Path::new("this program")))?;
     let nodes = plan.nodes().map(|n| ProcessSpec {

@@ -30,8 +30,8 @@ use crate::shards::UserShard;
 const HISTORIES: usize = 50;
 /// The users of a group among whom they are looked for.
 const SCANNED_USERS_MAX: usize = 5000;
-/// The most other places, and the most languages.
-const VALUES_MAX: usize = 2;
+const PLACES_MAX: usize = 3;
+const LANGUAGES_MAX: usize = 2;
 
 /// One fact that is replaced.
 enum FactChange {
@@ -114,11 +114,11 @@ impl RecommendService {
         Ok(people)
     }
 
-    /// Returns a minor's age, a place of each other domain, and the catalog's most common languages.
+    /// Returns two ages of minors, a place of each domain, and the catalog's most common languages.
     fn list_changes(&self) -> Vec<FactChange> {
         let (context, view, catalog) = (&self.context, self.control.view(), self.catalog.view());
-        let domains =
-            view.domains.keys().filter(|it| *it != context.domain() || view.domains.len() == 1);
+        let others = view.domains.keys().filter(|it| *it != context.domain());
+        let domains = [context.domain()].into_iter().chain(others);
         let places =
             domains.filter_map(|domain| context.policy.list_homes(domain, context.now()).pop());
         let mut counts = BTreeMap::<_, u32>::new();
@@ -129,8 +129,12 @@ impl RecommendService {
         languages.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         let languages = languages.into_iter().map(|(name, _)| FactChange::Language(name.clone()));
         let others =
-            places.map(FactChange::Place).take(VALUES_MAX).chain(languages.take(VALUES_MAX));
-        [FactChange::Age(AgeBand::SixteenSeventeen)].into_iter().chain(others).collect()
+            places.map(FactChange::Place).take(PLACES_MAX).chain(languages.take(LANGUAGES_MAX));
+        [AgeBand::SixteenSeventeen, AgeBand::Twelve]
+            .map(FactChange::Age)
+            .into_iter()
+            .chain(others)
+            .collect()
     }
 
     fn decide_case(

@@ -91,7 +91,7 @@ impl AuditService {
             let earlier = (Some(file) == after.as_ref()).then(|| page.audit.clone());
             let hashes = self.audit_file(&mut page, file).await?;
             page.audit = earlier.unwrap_or(page.audit);
-            if let (Some((before, Some(end))), Some([start, _])) = (&last, &hashes)
+            if let (Some((before, Some(end))), Some((start, _))) = (&last, &hashes)
                 && before.has_series_of(file)
                 && end != start
             {
@@ -100,7 +100,7 @@ impl AuditService {
                     "it does not follow from the file before: records are missing between them",
                 );
             }
-            last = Some((file, hashes.map(|[_, end]| end)));
+            last = Some((file, hashes.and_then(|(_, end)| end)));
         }
         let ok = page.audit.findings.is_empty() && page.audit.missing_nodes.is_empty();
         Ok(v1::LogAudit { ok, ..page.audit })
@@ -153,16 +153,19 @@ impl AuditService {
         None
     }
 
-    /// Returns the first and the last hash of an intact file.
+    /// Returns the first hash of an intact file, and its last one unless a restore has lost the end.
     async fn audit_file(
         &self,
         page: &mut LogPage,
         AuditedFile { log, path, .. }: &AuditedFile,
-    ) -> Result<Option<[Vec<u8>; 2]>, Failure> {
+    ) -> Result<Option<(Vec<u8>, Option<Vec<u8>>)>, Failure> {
         let heads = page.heads.remove(path).unwrap_or_default();
+        let is_cut = heads.lost_bytes > 0;
+        page.audit.lost_bytes += heads.lost_bytes;
         let Some(bytes) = self.fetch_file(page, path).await else {
             let writer = log.rsplit_once('.').map_or("", |(node, _)| node);
-            if !page.audit.missing_nodes.iter().any(|node| node == writer) {
+            let is_lost = is_cut && heads.lengths.is_empty();
+            if !is_lost && !page.audit.missing_nodes.iter().any(|node| node == writer) {
                 page.add_finding(path, "no node hands out this file");
             }
             return Ok(None);
@@ -184,7 +187,8 @@ impl AuditService {
         };
         page.audit.records += intact.records;
         page.audit.unsealed_bytes += intact.unsealed_bytes;
-        Ok(Some(intact.hashes).filter(|[start, _]| !start.is_empty()))
+        let [start, end] = intact.hashes;
+        Ok((!start.is_empty()).then(|| (start, (!is_cut).then_some(end))))
     }
 
     fn check_signature(&self, page: &mut LogPage, path: &str, heads: &LogHeadRow) {

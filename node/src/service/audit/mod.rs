@@ -1,6 +1,5 @@
 //! The checks of one domain: its decision log, the report for a regulator, and the residency of other domains' data.
 
-mod census;
 mod counterfactual;
 mod figures;
 mod holdings;
@@ -19,8 +18,6 @@ use bailiwick_proto::v1::audit_server::Audit;
 use parking_lot::Mutex;
 use tonic::{Request, Response};
 
-pub(super) use self::census::{UnsentCensus, name_counted_place};
-pub(super) use self::probe::is_probe;
 use self::replay::DecisionReplayer;
 use super::grpc::RpcResult;
 use super::{ClusterService, RecommendService, ScanQueue, ServiceContext, UserService};

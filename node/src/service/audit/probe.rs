@@ -13,15 +13,7 @@ use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use prost::Message as _;
 
 use super::AuditService;
-use crate::service::caller::VerifiedCaller;
-
-/// The issuer under whose name made-up persons are known. No real user has it.
-const PROBE_ISSUER: &str = "bailiwick-audit";
-
-/// Returns whether a caller is a made-up person. Reports and the desk leave those out.
-pub(in crate::service) fn is_probe(caller: &VerifiedCaller) -> bool {
-    caller.user_identity().is_some_and(|(issuer, _)| issuer.as_str() == PROBE_ISSUER)
-}
+use crate::service::caller::PROBE_ISSUER;
 
 /// A made-up person of another domain.
 #[derive(Clone)]

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::LimitKind;
-use bailiwick_core::report::release_cells;
+use bailiwick_core::report::{day_to_month, release_cells};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::read::{RowReader, read_census};
+use bailiwick_node_users::read::{RowReader, StoredCase, read_census};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{CaseRow, CensusLabel};
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
+use super::AuditService;
 use super::figures::{ReleasedCells, round_figure};
-use super::{AuditService, name_counted_place};
 use crate::service::desk::CaseKind;
-use crate::service::report::format_day;
+use crate::service::report::{format_day, name_counted_place};
 use crate::service::user_controls::time_to_rfc3339;
 
 const DAYS_DEFAULT: u32 = 30;
@@ -26,7 +26,7 @@ const DAYS_DEFAULT: u32 = 30;
 const DAYS_MAX: u32 = 3700;
 /// A day is closed this long after its end. All nodes have handed their counts in by then.
 const CLOSING_MS: i64 = 120_000;
-/// The alerts rest on this many closed days.
+/// The alerts rest on this many closed days. If those are too thin, they rest on the last month.
 const ALERT_DAYS: u32 = 7;
 const ALERT_INTERVAL: Duration = Duration::from_secs(600);
 /// An open case is late once this share of its time is left.
@@ -51,6 +51,17 @@ impl ReportScope {
     fn has_written_time(&self, at: &str) -> bool {
         at.parse().is_ok_and(|at: jiff::Timestamp| self.has_time(at.as_millisecond()))
     }
+}
+
+/// Keeps one case for each request: staff may act on it several times. The first answer counts.
+fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
+    let name_request = |StoredCase { user, id, row }: &StoredCase| {
+        let complaint = (row.kind == CaseKind::Complaint.as_str()).then_some(*id);
+        (*user.as_bytes(), row.kind.clone(), row.received_ms / DAY_MS, complaint)
+    };
+    cases.sort_by_cached_key(|case| (name_request(case), case.row.answered_ms.unwrap_or(i64::MAX)));
+    cases.dedup_by_key(|case| name_request(case));
+    cases.into_iter().map(|case| case.row).collect()
 }
 
 fn count_cases(kind: CaseKind, cases: &[CaseRow], now_ms: i64) -> v1::CaseFigures {
@@ -87,10 +98,8 @@ impl AuditService {
         let place = place.map(|place| validate::parse_place("place", place)).transpose()?;
         let scope = ReportScope { days: first..=last, place: place.map(|it| self.widen_place(it)) };
         let (figures, now) = (self.sum_census(&scope).await?, self.context.now());
-        let cases = self.users.read_all_cases().await?.into_iter().map(|case| case.row);
-        let cases = Vec::from_iter(
-            cases.filter(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms)),
-        );
+        let mut cases = cases_to_requests(self.users.read_all_cases().await?);
+        cases.retain(|it| scope.has_place(&it.place) && scope.has_time(it.received_ms));
         let kinds = [CaseKind::Access, CaseKind::Erasure, CaseKind::Complaint];
         let is_silent = |node: &&_| {
             **node != self.context.identity.node_id() && !self.parts.mesh.is_connected(node)
@@ -161,7 +170,7 @@ impl AuditService {
     /// Returns the figures about users, from the closed days of the scope.
     async fn sum_census(&self, scope: &ReportScope) -> Result<v1::AuditReport, Failure> {
         let (context, shard) = (&self.context, self.parts.users.shards.first());
-        self.flush_census().await;
+        self.users.events.flush_counts().await;
         shard.group.read_barrier(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;
@@ -210,8 +219,14 @@ impl AuditService {
         let (mut alerts, mut late, machine) = (Vec::new(), 0, &self.parts.machine);
         if self.parts.users.shards.first().group.is_leader() {
             let (today, now_ms) = (self.count_days(0), self.context.now().0);
-            let scope = ReportScope { days: today.saturating_sub(ALERT_DAYS)..=today, place: None };
-            alerts = self.sum_census(&scope).await?.alerts;
+            let last_month = day_to_month(day_to_month(today).start().saturating_sub(1));
+            for days in [today.saturating_sub(ALERT_DAYS)..=today, last_month] {
+                let figures = self.sum_census(&ReportScope { days, place: None }).await?;
+                if !figures.periods.is_empty() {
+                    alerts = figures.alerts;
+                    break;
+                }
+            }
             let is_late = |case: &CaseRow| {
                 case.answered_ms.is_none()
                     && case.due_ms - now_ms < (case.due_ms - case.received_ms) / LEFT_SHARE_DIVISOR

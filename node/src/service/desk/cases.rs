@@ -19,8 +19,8 @@ use prost::Message as _;
 
 use super::DeskCall;
 use crate::service::UserService;
-use crate::service::audit::{is_probe, name_counted_place};
 use crate::service::caller::VerifiedCaller;
+use crate::service::report::name_counted_place;
 use crate::service::user::access::LocalUser;
 use crate::service::user_controls::time_to_rfc3339;
 
@@ -103,8 +103,12 @@ impl UserService {
     }
 
     pub(super) async fn record_case(&self, case: &StoredCase) -> Result<(), Failure> {
+        self.change_case(case, Some(case.row.clone())).await
+    }
+
+    async fn change_case(&self, case: &StoredCase, row: Option<CaseRow>) -> Result<(), Failure> {
         let (row_key, id) = (case.user.as_bytes().into(), case.id.into());
-        let change = Change::DeskCase(CaseChange { row_key, id, row: Some(case.row.clone()) });
+        let change = Change::DeskCase(CaseChange { row_key, id, row });
         self.users.commit_plain(&self.users.shards.shard_of(&case.user), change).await.map(drop)
     }
 
@@ -153,11 +157,43 @@ impl UserService {
             answer: None,
         };
         self.store_complaint(&case, complaint.clone(), caller.asked_at).await?;
-        if !is_probe(caller) {
+        if !caller.is_probe() {
             self.record_case(&case).await?;
         }
         self.users.note_token_of_change(caller, &user).await;
         Ok(complaint)
+    }
+
+    /// Gives a guest's complaints to its account, where the person will look for the answers.
+    pub(in crate::service) async fn move_complaints(
+        &self,
+        (guest, account): (&LocalUser, &LocalUser),
+        asked_at: UnixMillis,
+    ) -> Result<(), Failure> {
+        if guest.shard.group.require_log_version(LogVersion::MOVED_CASES).is_err() {
+            return Ok(());
+        }
+        for case in guest.shard.group.read(|rows| read_cases(rows, Some(&guest.key))).await? {
+            let Some(complaint) = self.find_complaint(&case).await? else { continue };
+            let moved = StoredCase { user: account.key, ..case.clone() };
+            match self.store_complaint(&moved, complaint, asked_at).await {
+                // The account has no room for another one.
+                Err(failure) if failure.kind == ErrorKind::Invalid => continue,
+                stored => stored?,
+            }
+            self.record_case(&moved).await?;
+            self.change_case(&case, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads a user's complaints, the newest first.
+    pub(in crate::service) async fn list_complaints(
+        &self,
+        LocalUser { key, shard }: &LocalUser,
+    ) -> Result<Vec<v1::Complaint>, Failure> {
+        let all = shard.group.read(|rows| read_complaints(rows, &shard.cipher, key)).await?;
+        self.context.open_local(&all).cloned()
     }
 
     /// Reads all cases of the domain, as the groups' leaders have them.
@@ -230,15 +266,14 @@ impl UserService {
         if case.row.kind != CaseKind::Complaint.as_str() {
             return Ok(None);
         }
-        let (shard, id) = (self.users.shards.shard_of(&case.user), HEXLOWER.encode(&case.id));
-        let all =
-            match shard.group.read(|rows| read_complaints(rows, &shard.cipher, &case.user)).await {
-                Err(failure) if failure.kind == ErrorKind::Unavailable => return Err(failure),
-                read => read.ok(),
-            };
-        Ok(all.and_then(|all| {
-            self.context.open_local(&all).ok()?.iter().find(|own| own.id == id).cloned()
-        }))
+        let (key, id) = (case.user, HEXLOWER.encode(&case.id));
+        match self
+            .list_complaints(&LocalUser { key, shard: self.users.shards.shard_of(&key) })
+            .await
+        {
+            Err(failure) if failure.kind == ErrorKind::Unavailable => Err(failure),
+            all => Ok(all.into_iter().flatten().find(|own| own.id == id)),
+        }
     }
 
     pub(super) async fn cases_to_proto(&self, cases: Vec<StoredCase>) -> Vec<v1::DeskCase> {

@@ -5,6 +5,8 @@
 
 mod cases;
 
+use std::collections::BTreeSet;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::Issuer;
 use bailiwick_proto::failure::Failure;
@@ -62,6 +64,10 @@ impl Desk for UserService {
         let (staff, request) = self.context.accept(request)?;
         Ok(Response::new(self.answer_complaint(&staff, request).await?))
     }
+}
+
+fn count_interests(interests: &Option<v1::Interests>) -> usize {
+    interests.iter().map(|it| it.categories.len() + it.creators.len() + it.languages.len()).sum()
 }
 
 fn refuse_home(words: String) -> Failure {
@@ -149,20 +155,32 @@ impl UserService {
         self.answer_case(&call.staff, case).await?;
         let mut cases = user.shard.group.read(|rows| read_cases(rows, Some(&user.key))).await?;
         cases.sort_by_key(|case| std::cmp::Reverse(case.row.received_ms));
-        let v1::Interests { categories, creators, languages, .. } =
-            export.interests.clone().unwrap_or_default();
+        let count = |own: usize, of_guest: fn(&v1::GuestExport) -> usize| {
+            (own + export.guests.iter().map(of_guest).sum::<usize>()) as u32
+        };
+        let others = self.find_former_homes(&call.subject, &export.visitor_slices).await;
+        let mut visitor_slices = export.visitor_slices.clone();
+        visitor_slices.extend(export.guests.iter().flat_map(|it| it.visitor_slices.clone()));
+        visitor_slices.retain(|domain| others.found.iter().all(|home| home.domain != *domain));
         Ok(v1::UserSummary {
-            found: export.found(),
+            found: export.found() || others.found.iter().any(|home| home.is_erasable),
             domain: self.context.domain().to_string(),
-            events: export.events.len() as u32,
-            profile_items: export.profile.len() as u32,
-            interests: (categories.len() + creators.len() + languages.len()) as u32,
-            blocked: export.blocked.len() as u32,
+            events: count(export.events.len(), |guest| guest.events.len()),
+            profile_items: count(export.profile.len(), |guest| guest.profile.len()),
+            interests: count(count_interests(&export.interests), |it| {
+                count_interests(&it.interests)
+            }),
+            blocked: count(export.blocked.len(), |guest| guest.blocked.len()),
+            guests: export.guests.len() as u32,
+            is_guest: self.users.read_merged(&user).await?.account.is_some(),
+            former_homes: others.found,
+            not_asked: others.not_asked,
+            unreachable: others.unreachable,
             decisions: export.decisions.len() as u32,
             has_more: export.next_page.is_some() || export.decisions_since.is_some(),
             consent: export.consent.clone().filter(|_| export.found()),
             facts: export.facts,
-            visitor_slices: export.visitor_slices,
+            visitor_slices: BTreeSet::from_iter(visitor_slices).into_iter().collect(),
             missing_nodes: export.missing_nodes,
             erasure: self.erasures.report_last_erasure(&call.subject, &user).await?,
             cases: self.cases_to_proto(cases).await,

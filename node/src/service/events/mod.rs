@@ -107,8 +107,7 @@ pub struct EventService {
     pub(crate) revisions: Arc<RevisionTracker>,
     /// Events whose group lacks a quorum.
     pub(crate) buffer: Arc<EventBuffer>,
-    /// The served lists that no group has counted yet.
-    pub(crate) unsent_lists: tallies::UnsentLists,
+    pub(crate) unsent_counts: super::UnsentCounts,
     pub(crate) offload: BlockingExecutor,
     /// Tells the time of events and of buffered batches.
     pub(crate) clock_monitor: ClockMonitor,

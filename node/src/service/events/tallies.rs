@@ -1,80 +1,31 @@
-//! Feeds the report: served lists wait in memory for a few seconds, and reactions are counted as they come.
+//! Counts the reactions to lists for the report, as they come.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_core::limits;
 use bailiwick_core::report::TallyKind;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::{CommandOutcome, EventKind, decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{ListLabel, TallyChange};
+use bailiwick_proto::store::{CensusRow, ListLabel, TallyChange};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
-use parking_lot::Mutex;
-use prost::Message as _;
 
 use super::EventService;
 use super::from_abroad::error_to_failure;
 use crate::service::caller::VerifiedCaller;
 
-/// A node that dies loses the lists of this time from the report.
-const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
-/// More people of one label would hardly set another bit.
-const PEOPLE_MAX: usize = 2048;
 /// The days after its list on which a reaction still counts.
 const LIST_DAYS_MAX: u32 = 7;
 
 /// The field of an event, and what is wrong with it.
 type FieldProblem = (&'static str, &'static str);
 
-/// The number of lists, and the sketch of their users.
-type ListCounts = (u64, BTreeSet<u32>);
-
-/// The number of lists and their people, by encoded label.
-#[derive(Default)]
-pub(crate) struct UnsentLists(Mutex<BTreeMap<Vec<u8>, ListCounts>>);
-
 impl EventService {
-    pub(in crate::service) fn count_list(&self, label: &ListLabel, person: u32) {
-        let (label, mut unsent) = (label.encode_to_vec(), self.unsent_lists.0.lock());
-        let (lists, people) = unsent.entry(label).or_default();
-        *lists += 1;
-        if people.len() < PEOPLE_MAX {
-            people.insert(person);
-        }
-    }
-
-    pub(crate) async fn maintain_list_tallies(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(FLUSH_INTERVAL).await;
-            self.flush_lists().await;
-        }
-    }
-
-    /// Proposes each count once. After an unknown outcome, a second try could count it twice.
-    pub(in crate::service) async fn flush_lists(&self) {
-        let unsent = std::mem::take(&mut *self.unsent_lists.0.lock());
-        let changes =
-            Vec::from_iter(unsent.into_iter().map(|(label, (lists, people))| TallyChange {
-                label: ListLabel::decode(label.as_slice()).ok(),
-                counts: TallyKind::List.to_counts(lists).into(),
-                people: people.into_iter().collect(),
-                ..TallyChange::default()
-            }));
-        for part in changes.chunks(limits::EVENTS_MAX) {
-            if let Err(failure) = self.propose_tallies(0, part).await {
-                tracing::debug!(%failure, "the report misses some lists");
-            }
-        }
-    }
-
-    async fn propose_tallies(
+    pub(in crate::service) async fn propose_tallies(
         &self,
         group: usize,
-        changes: &[TallyChange],
+        changes: (&[TallyChange], &[CensusRow]),
     ) -> Result<CommandOutcome, Failure> {
         let shard = &self.users.shards.shard_at(group, None);
         shard.group.open().await?;
@@ -157,7 +108,7 @@ impl EventService {
             }
         }
         let proposals =
-            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, changes));
+            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, (changes, &[])));
         let mut total = CommandOutcome::default();
         for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
             let outcome = outcome?;
@@ -167,7 +118,7 @@ impl EventService {
         Ok((total, errors))
     }
 
-    pub(super) fn today(&self) -> u32 {
+    pub(in crate::service) fn today(&self) -> u32 {
         u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default()
     }
 

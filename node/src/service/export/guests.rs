@@ -48,6 +48,7 @@ impl UserService {
                 visitor_slices: record.slices.iter().map(DomainId::to_string).collect(),
                 facts: record.facts.as_ref().map(facts_to_proto),
                 profile: profile_to_proto(&record.profile),
+                complaints: Vec::new(),
             })
         };
         guests.iter().map(export_guest).collect()

@@ -11,7 +11,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
-use bailiwick_node_users::decision_log::folder::{find_place, list_files, list_logs};
+use bailiwick_node_users::decision_log::folder::{find_place, list_logs, measure_files};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::DecisionFiles;
@@ -29,22 +29,16 @@ fn disk_failure(error: io::Error) -> Failure {
     Failure::new(ErrorKind::Broken, format!("the decision log can't be copied: {error}"))
 }
 
-pub(super) fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionFiles> {
-    let (mut answer, logs) = (DecisionFiles::default(), list_logs(dir)?);
-    if let Some((log, name)) = request.name.split_once('/') {
-        let path =
-            logs.get(log).and_then(|log| find_place(log, name)).ok_or(io::ErrorKind::NotFound)?;
-        answer.content = vec![0; PART_BYTES];
-        let read = File::open(path)?.read_at(&mut answer.content, request.offset)?;
-        answer.content.truncate(read);
-        return Ok(answer);
-    }
-    for (log, folder) in logs {
-        for (name, path) in list_files(&folder)? {
-            answer.lengths.insert(format!("{log}/{name}"), path.metadata()?.len());
-        }
-    }
-    Ok(answer)
+fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionFiles> {
+    let Some((log, name)) = request.name.split_once('/') else {
+        return Ok(DecisionFiles { lengths: measure_files(dir)?, ..Default::default() });
+    };
+    let path = list_logs(dir)?.get(log).and_then(|log| find_place(log, name));
+    let (file, mut content) =
+        (File::open(path.ok_or(io::ErrorKind::NotFound)?)?, vec![0; PART_BYTES]);
+    let read = file.read_at(&mut content, request.offset)?;
+    content.truncate(read);
+    Ok(DecisionFiles { content, ..Default::default() })
 }
 
 fn append_part(path: &Path, part: &[u8]) -> io::Result<()> {

@@ -17,7 +17,7 @@ pub(crate) use self::decisions::DecisionFinder;
 pub(super) use self::handover::PART_BYTES;
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
-use bailiwick_node_users::read::{EventReader, TimePosition, has_rows, read_complaints};
+use bailiwick_node_users::read::{EventReader, TimePosition, has_rows};
 use bailiwick_node_users::{StoredRequestFacts, UserEvent, UserProfile, UserReadError};
 
 use super::UserService;
@@ -75,9 +75,10 @@ impl UserService {
         self.decisions.add_decisions(token, ids, before, &mut export).await?;
         let reader = shard.group.reader();
         export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
-        let complaints =
-            shard.group.read(|rows| read_complaints(rows, &shard.cipher, &user.key)).await?;
-        export.complaints.clone_from(self.context.open_local(&complaints)?);
+        export.complaints = self.list_complaints(user).await?;
+        for (guest, part) in guests.iter().zip(&mut export.guests) {
+            part.complaints = self.list_complaints(guest).await?;
+        }
         if request.page.is_none()
             && (export.next_page.is_some() || export.encoded_len() > MESSAGE_BYTES_MAX)
         {
@@ -102,7 +103,7 @@ impl UserService {
         Ok((page.events.iter().map(event_to_proto).collect(), page.next.clone()))
     }
 
-    /// Returns whether the domain has rows or decisions of a user.
+    /// Returns whether the domain has rows or decisions of a user, or a former home that an erasure reaches has rows.
     pub(super) async fn is_known(
         &self,
         caller: &VerifiedCaller,
@@ -116,7 +117,10 @@ impl UserService {
         self.decisions
             .add_decisions(caller.require_token()?, (&user.key, &[]), None, &mut export)
             .await?;
-        Ok(!export.decisions.is_empty())
+        if !export.decisions.is_empty() {
+            return Ok(true);
+        }
+        Ok(self.find_former_homes(caller, &[]).await.found.iter().any(|home| home.is_erasable))
     }
 
     /// Runs a read that may go through all events of a user.

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::policy::LimitKind;
-use bailiwick_node_users::decision_log::folder::{LogExpiry, LogFileName, list_logs};
+use bailiwick_node_users::decision_log::folder::{
+    LogExpiry, LogFileName, list_logs, measure_files,
+};
 use bailiwick_node_users::decision_log::{count_sealed, extend_digest, read_unsealed};
 use bailiwick_node_users::read::read_log_heads;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::LogHead;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_raft::types::LogVersion;
 
 use super::DecisionFinder;
-use super::handover::read_files;
 
 /// A node can change its newest decisions for this long.
 const SEAL_INTERVAL: Duration = Duration::from_secs(15);
@@ -44,8 +44,8 @@ impl DecisionFinder {
     pub(super) async fn seal_files(&self) -> Result<(), Failure> {
         self.users.context.require_policy_lease()?;
         let (mut sealed, dir) = (self.sealed_lengths.lock().await, self.dir.clone());
-        let list = move || read_files(&dir, &DecisionFileRequest::default());
-        let lengths = self.scans.run_scan(list).await?.map_err(Failure::broken)?.lengths;
+        let lengths =
+            self.scans.run_scan(move || measure_files(&dir)).await?.map_err(Failure::broken)?;
         sealed.retain(|file, _| lengths.contains_key(file));
         for (file, length) in lengths {
             if let Some(name) = LogFileName::parse_records(&file)

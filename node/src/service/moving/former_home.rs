@@ -26,10 +26,10 @@ use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 
 /// A user whose home this domain was.
-struct FormerUser {
+pub(super) struct FormerUser {
     record: UserRecord,
     /// The domains that the user's history may go to.
-    reach: DomainSet,
+    pub(super) reach: DomainSet,
 }
 
 impl UserService {
@@ -173,6 +173,7 @@ impl UserService {
             has_history: signals > 0 || record.interests != DeclaredInterests::default(),
             is_in_reach: reach.contains(new_home),
             has_guest_history: self.has_guest_history(user).await?,
+            has_open_complaint: self.has_open_complaint(user).await?,
             ..Handover::default()
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
@@ -198,8 +199,20 @@ impl UserService {
         Ok(false)
     }
 
+    async fn has_open_complaint(&self, account: &LocalUser) -> Result<bool, Failure> {
+        for user in self.users.list_guests(account).await?.iter().chain([account]) {
+            if self.list_complaints(user).await?.iter().any(|it| it.answer.is_none()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns `None` for an unknown user, and for a visitor's slice, which stays where it is.
-    async fn read_former_user(&self, user: &LocalUser) -> Result<Option<FormerUser>, Failure> {
+    pub(super) async fn read_former_user(
+        &self,
+        user: &LocalUser,
+    ) -> Result<Option<FormerUser>, Failure> {
         let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
         let facts = record.facts.as_ref();
         let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));

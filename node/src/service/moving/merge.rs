@@ -169,6 +169,7 @@ impl UserService {
         }
         self.users.note_token_of_change(account.caller, &account.user).await;
         let link = self.link_parties(account, guest, guest_time).await?;
+        self.move_complaints((&guest.user, &account.user), asked_at).await?;
         let handover = self.build_handover(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &handover).await?;
         // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.

@@ -8,6 +8,7 @@ mod erasure;
 mod former_home;
 mod history;
 mod merge;
+mod search;
 
 use std::time::Duration;
 
@@ -36,6 +37,7 @@ use super::{RemoteDomainClient, UserService};
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const BARRED: &str = "the law of the former home bars sending events and interests to the new one";
 const GUESTS_STAY: &str = "a merged guest has a history of its own, which can't come along";
+const COMPLAINT_WAITS: &str = "a complaint waits for its answer at the former home";
 const RELEASE_ADVICE: &str = "first send the move with `to` and a key of the former home";
 const ADVICE: &str = "The former home keeps your data for now. GET /v1/me/export/local at its edge returns them. \
     A move with `erase_rest` erases them, and so does DELETE /v1/me.";
@@ -270,6 +272,7 @@ impl UserMove<'_> {
             }
         };
         moved.left_behind.extend(handover.has_guest_history.then_some(GUESTS_STAY));
+        moved.left_behind.extend(handover.has_open_complaint.then_some(COMPLAINT_WAITS));
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {
             let asked = self.caller.asked_at;

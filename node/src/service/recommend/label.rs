@@ -19,12 +19,12 @@ use crate::service::user::context::UserContext;
 const ROW_BYTES_MAX: usize = 96;
 
 /// A list before it is ranked.
-pub(super) struct LabeledList {
-    pub(super) label: ListLabel,
+pub(in crate::service) struct LabeledList {
+    pub(in crate::service) label: ListLabel,
     /// The random part of the `log_id`.
-    pub(super) nonce: [u8; 8],
+    pub(in crate::service) nonce: [u8; 8],
     /// The number that stands for the user, if this domain counts the list.
-    pub(super) person: Option<u32>,
+    pub(in crate::service) person: Option<u32>,
 }
 
 impl LabeledList {

@@ -38,6 +38,8 @@ use tonic::{Request, Response};
 
 use super::caller::VerifiedCaller;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
+use super::report::{ListMeter, MeasuredList};
+use super::stage_meter::RequestStage;
 use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
@@ -75,6 +77,7 @@ struct RankedResponse {
     response: v1::RecommendResponse,
     floors_unmet: Vec<v1::FloorUnmet>,
     explored: Vec<ExploredItem>,
+    measured: Option<MeasuredList>,
 }
 
 /// Recommends items.
@@ -87,6 +90,7 @@ pub struct RecommendService {
     pub(crate) items: Arc<CatalogService>,
     /// Counts the lists for the report.
     pub(crate) events: Arc<EventService>,
+    pub(crate) list_meter: ListMeter,
     pub(crate) page_key: PageKey,
     /// The counts that this domain releases.
     pub(crate) popularity_cache: PopularityCache,
@@ -100,7 +104,8 @@ impl Recommendations for RecommendService {
         &self,
         request: Request<v1::RecommendRequest>,
     ) -> RpcResult<v1::RecommendResponse> {
-        let (caller, request) = self.context.accept(request)?;
+        let accept = || self.context.accept(request);
+        let (caller, request) = self.context.stage_meter.run_stage(RequestStage::Token, accept)?;
         Ok(Response::new(self.recommend_for(&caller, request).await?))
     }
 
@@ -120,7 +125,7 @@ impl RecommendService {
         caller: &VerifiedCaller,
         request: v1::RecommendRequest,
     ) -> Result<v1::RecommendResponse, Failure> {
-        let began = Instant::now();
+        let (began, meter) = (Instant::now(), &self.context.stage_meter);
         if caller.verified.is_some() {
             caller.require_scope(TokenScope::Recommend)?;
         }
@@ -136,8 +141,8 @@ impl RecommendService {
         let shown = self.page_key.open_token(query.page.as_deref(), caller.user_identity())?;
         // A user's blocks also hold while their home is STRICT for lack of a lease.
         let known = self.context.resolve_law(caller.home(), &caller.location);
-        let mut user =
-            self.users.load_user_context(caller, None, query.receipt.as_deref(), &known).await?;
+        let load = self.users.load_user_context(caller, None, query.receipt.as_deref(), &known);
+        let mut user = meter.await_stage(RequestStage::User, load).await?;
         let law = self.context.policy.apply_leases(&known, (caller.home(), &caller.location));
         let facts = RequestFacts {
             purpose: query.purpose,
@@ -150,7 +155,7 @@ impl RecommendService {
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
-        let RankedResponse { response: mut answer, floors_unmet, explored } =
+        let RankedResponse { response: mut answer, floors_unmet, explored, measured } =
             self.rank_items(caller, (&query, shown), &user, &decision, record.as_ref(), draws)?;
         if answer.encoded_len() > ANSWER_BYTES_MAX {
             let words = format!(
@@ -161,15 +166,13 @@ impl RecommendService {
         }
         let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
         let named = (caller, user.at_home.as_ref());
-        let (log_id, text_id) =
-            self.users.log_list(named, &facts, &decision, (list.nonce, &label))?;
+        let log = || self.users.log_list(named, &facts, &decision, (list.nonce, &label));
+        let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
         self.users.log_explored(&log_id, explored)?;
         let told = decision_with_source(&decision, source, text_id);
         answer.decision = Some(v1::Decision { floors_unmet, ..told });
         answer.arm = list.name_arm();
-        if let Some(person) = list.person {
-            self.events.count_list(&list.label, person);
-        }
+        meter.run_stage(RequestStage::Count, || self.events.count_list(caller, &list, measured));
         answer.receipt = user.receipt;
         // A key's guest has no home but the domain that has counted the list. The clicks belong there.
         let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
@@ -251,12 +254,14 @@ impl RecommendService {
                 .map_or(Ratio::ZERO, |_| self.ranking.exploration_share_max),
             rng: draws.unwrap_or(CounterRng::new(0)),
         };
-        let ranking = recommend_items(&request, &catalog);
+        let meter = &self.context.stage_meter;
+        let ranking = meter.run_stage(RequestStage::Rank, || recommend_items(&request, &catalog));
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
         let rows = Vec::from_iter(ranking.items.iter().map(|item| item.row));
-        self.users.count_served_list(caller, decision, &catalog, &rows);
+        let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
+        let measured = meter.run_stage(RequestStage::Measure, measure);
         let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page =
@@ -264,9 +269,10 @@ impl RecommendService {
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
         let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
+        let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, &query.include);
         let answer = v1::RecommendResponse {
             expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
-            items: items_to_proto(&ranking, &catalog, &history, disclosure, &query.include),
+            items: meter.run_stage(RequestStage::Explain, explain),
             row: query.row.clone(),
             next_page: next_page.flatten(),
             notices,
@@ -278,6 +284,7 @@ impl RecommendService {
             response: answer,
             floors_unmet: unmet_constraints_to_proto(&ranking),
             explored,
+            measured,
         })
     }
 

@@ -1,5 +1,7 @@
 //! The report of one domain: it adds the cells of all groups, applies the floor, and sums what is left.
 
+mod census;
+mod counting;
 mod days;
 mod experiments;
 mod made_up;
@@ -17,6 +19,9 @@ use bailiwick_proto::v1;
 use bailiwick_proto::v1::reports_server::Reports;
 use tonic::{Request, Response};
 
+pub(crate) use self::census::ListMeter;
+pub(super) use self::census::{MeasuredList, name_counted_place};
+pub(crate) use self::counting::UnsentCounts;
 use self::days::DaySums;
 use self::experiments::report_experiments;
 use super::grpc::RpcResult;
@@ -62,7 +67,7 @@ impl Reports for EventService {
 impl EventService {
     async fn build_report(&self, request: &v1::GetReportRequest) -> Result<v1::Report, Failure> {
         let (context, now) = (&self.context, self.context.now());
-        self.flush_lists().await;
+        self.flush_counts().await;
         let shards = self.users.shards.list_confirmed(context.time_limits.write_timeout).await?;
         // Without a lease the packs' own floors are not known.
         context.require_policy_lease()?;

@@ -22,7 +22,6 @@ use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 
-use crate::service::audit::UnsentCensus;
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
 
@@ -50,7 +49,6 @@ pub struct UserAccess {
     pub(in crate::service) remote_domains: RemoteDomainClient,
     pub(in crate::service) trust: SharedTrust,
     pub(in crate::service) receipt_signer: ReceiptSigner,
-    pub(in crate::service) census: UnsentCensus,
 }
 
 impl UserAccess {
@@ -63,8 +61,7 @@ impl UserAccess {
         trust: SharedTrust,
         receipt_signer: ReceiptSigner,
     ) -> Self {
-        let census = UnsentCensus::new(&context.log_id_key);
-        Self { context, shards, remote_domains, trust, receipt_signer, census }
+        Self { context, shards, remote_domains, trust, receipt_signer }
     }
 
     /// The users of this domain, by group.
@@ -227,13 +224,13 @@ impl UserAccess {
         Ok(LocalUser { key, shard })
     }
 
-    /// Returns the place of a token's user, for a peer of the home that the token names. So a domain that only saw a
-    /// traveler's token can neither fetch nor erase anything with it.
-    pub(in crate::service) async fn locate_for_home(
+    /// Returns a token's user, for a peer of the home that the token names. So a domain that only saw a traveler's
+    /// token can neither fetch nor erase anything with it.
+    pub(in crate::service) fn verify_home_peer(
         &self,
         from: &VerifiedPeer,
         token: &str,
-    ) -> Result<LocalUser, Failure> {
+    ) -> Result<VerifiedCaller, Failure> {
         let caller = self.context.caller_from_token(token)?;
         check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
         self.context.require_policy_lease()?;
@@ -245,6 +242,16 @@ impl UserAccess {
             let words = "the sender's domain is not this person's home";
             return Err(Failure::new(ErrorKind::Refused, words));
         }
+        Ok(caller)
+    }
+
+    /// Returns the place of a token's user, for a peer of the user's home.
+    pub(in crate::service) async fn locate_for_home(
+        &self,
+        from: &VerifiedPeer,
+        token: &str,
+    ) -> Result<LocalUser, Failure> {
+        let caller = self.verify_home_peer(from, token)?;
         let (token, located) = (caller.require_token()?, self.locate_user(&caller).await);
         if located.is_ok() || token.server_key.is_none() {
             return located;
@@ -253,7 +260,8 @@ impl UserAccess {
         let user = self.locate_unchecked(token).await?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let record = user.shard.read_user(&user.key)?;
-        if self.context.open_local(&record)?.new_home == home { Ok(user) } else { located }
+        let new_home = self.context.open_local(&record)?.new_home.as_ref();
+        if new_home == Some(from.domain()) { Ok(user) } else { located }
     }
 
     /// Ensures that rows read at home are at most as old as consent may be.

@@ -4,13 +4,13 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::{ORDER_LINES_MAX, RIGHT_CLOCK_SKEW_MS_MAX};
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, OrderLine, OrderRow, RevenueChange, SaltRow,
-    TallyChange, UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, CensusRow, OrderLine, OrderRow, RevenueChange,
+    SaltRow, TallyChange, UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::tallies::{add_revenue, add_tally};
+use super::tallies::{add_revenue, add_tally, add_to_census};
 use crate::crypto::{DataKey, UserKey};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{CountedUser, CountingPolicy, count_user, counter_key, day_of};
@@ -37,7 +37,7 @@ pub(crate) fn apply(
         );
     }
     let salt = salt_for_day(batch, change)?;
-    let OpenBody { events, tallies, revenue } = open_body(batch, change, &salt)?;
+    let OpenBody { events, tallies, revenue, census } = open_body(batch, change, &salt)?;
     delete_expired_marks(batch, day);
     let mut outcome = CommandOutcome::default();
     for (event, item) in &events {
@@ -69,6 +69,7 @@ pub(crate) fn apply(
             add_revenue(batch, change)?;
         }
     }
+    add_to_census(batch, &census)?;
     Ok(outcome)
 }
 
@@ -186,6 +187,7 @@ struct OpenBody {
     events: Vec<(AggregateEvent, ItemId)>,
     tallies: Vec<TallyChange>,
     revenue: Vec<RevenueChange>,
+    census: Vec<CensusRow>,
 }
 
 fn open_body(
@@ -202,10 +204,17 @@ fn open_body(
     // A replica of an earlier release would skip the field.
     let tallies = if batch.log_version() >= LogVersion::REPORT { body.tallies } else { Vec::new() };
     let revenue = if batch.log_version() >= LogVersion::SALES { body.revenue } else { Vec::new() };
-    check_event_count(tallies.len().max(revenue.len()))?;
+    let census =
+        if batch.log_version() >= LogVersion::REPORT_CELLS { body.census } else { Vec::new() };
+    check_event_count(tallies.len().max(revenue.len()).max(census.len()))?;
     let checked =
         body.events.into_iter().map(|event| check_event(&event).map(|item| (event, item)));
-    Ok(OpenBody { events: checked.collect::<Result<_, CommandRefusal>>()?, tallies, revenue })
+    Ok(OpenBody {
+        events: checked.collect::<Result<_, CommandRefusal>>()?,
+        tallies,
+        revenue,
+        census,
+    })
 }
 
 fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {

@@ -80,7 +80,9 @@ pub(crate) fn apply_command(
         Some(Change::Expire(change)) if has_heads => expire::apply(&mut batch, change, now),
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
         Some(Change::LogHead(head)) if has_audits => log_heads::extend_head(&mut batch, head),
-        Some(Change::Census(change)) if has_audits => tallies::add_to_census(&mut batch, change),
+        Some(Change::Census(change)) if has_audits => {
+            tallies::add_to_census(&mut batch, &change.cells)
+        }
         Some(Change::Statement(row)) if has_order => {
             domain_order::append_statement(&mut batch, row)
         }

@@ -13,9 +13,9 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvents, ChangeOrigin, ComplaintRow, ErasePerson, Expire, LinkedErasure,
-    LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, RevenueChange, SliceNote,
-    TallyChange, UsersCommand, WrappedKey,
+    AggregateBody, AggregateEvents, CensusRow, ChangeOrigin, ComplaintRow, ErasePerson, Expire,
+    LinkedErasure, LinkedEvents, MergedRow, NoteErased, PersonBody, PersonChange, RevenueChange,
+    SliceNote, TallyChange, UsersCommand, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -365,7 +365,7 @@ impl CommandBuilder {
     pub fn record_tallies(
         &self,
         reader: &RowReader,
-        tallies: &[TallyChange],
+        (tallies, census): (&[TallyChange], &[CensusRow]),
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_aggregate(reader, now, |salt| {
@@ -374,7 +374,7 @@ impl CommandBuilder {
                 tally.mark = salt.keyed_hash("reaction", &[&tally.mark]).into();
                 tally.list_mark = salt.keyed_hash("reactions", &[&tally.list_mark]).into();
             }
-            AggregateBody { tallies, ..AggregateBody::default() }
+            AggregateBody { tallies, census: census.into(), ..AggregateBody::default() }
         })
     }
 

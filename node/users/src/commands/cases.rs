@@ -1,6 +1,7 @@
 //! The cases of the desk. A case is a plain row that outlives an erasure. The words of a complaint are the user's data.
 
 use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
+use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
 use super::user_writer::UserWriter;
@@ -11,13 +12,18 @@ use crate::rows::schema::{FORMAT, UsersRowKind};
 /// The most complaints of one user. They expire with their cases.
 const COMPLAINTS_MAX: usize = 50;
 
-/// Opens a case, or answers it. A repeated command changes nothing.
+/// Opens a case, answers it, or deletes one that has moved to another user. A repeated command changes nothing.
 pub(super) fn record_case(
     batch: &mut CommandBatch<'_, '_>,
     change: &CaseChange,
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let at = UsersRowKind::Case.user_part_key(&user, &change.id);
+    if change.row.is_none() && batch.log_version() >= LogVersion::MOVED_CASES {
+        delete_complaint(batch, &at);
+        batch.delete(at);
+        return Ok(CommandOutcome::default());
+    }
     let new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
     let row = match batch.get_plain::<CaseRow>(&at)? {
         None => new,
@@ -54,7 +60,7 @@ pub(super) fn record_complaint(
     batch.put_sealed(&writer.key, at, &row).map(|()| CommandOutcome::default())
 }
 
-/// Deletes the complaint of a case that expires.
+/// Deletes the complaint of a case that ends.
 pub(super) fn delete_complaint(batch: &mut CommandBatch<'_, '_>, case_key: &[u8]) {
     if let Some((user, id)) = UsersRowKind::Case.read_user_part(case_key) {
         batch.delete(UsersRowKind::Complaint.user_part_key(&user, id));

@@ -1,13 +1,15 @@
 //! The heads of the nodes' decision logs. A head can only be extended, so a node can't take back what it has sealed.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::{LogHead, LogHeadRow};
 
-use crate::decision_log::extend_digest;
 use crate::decision_log::folder::{LogExpiry, LogFileName};
+use crate::decision_log::{count_sealed, extend_digest};
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, log_head_key};
+use crate::rows::schema::{FORMAT, UsersRowKind, log_head_key};
 
 pub(super) fn extend_head(
     batch: &mut CommandBatch<'_, '_>,
@@ -20,14 +22,32 @@ pub(super) fn extend_head(
     let expires_ms = head.expires_ms.max(promised);
     let new = || LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
     let mut row = batch.get_plain(&at)?.unwrap_or_else(new);
-    let sealed: u64 = row.lengths.iter().copied().map(u64::from).sum();
-    if head.file.is_empty() || head.offset != sealed {
+    if head.file.is_empty() || head.offset != count_sealed(&row) {
         return Err(CommandRefusal::superseded().into());
     }
     row.lengths.push(head.length);
     (row.digest, row.signature) =
         (extend_digest(&row.digest, &head.sha256), head.signature.clone());
     batch.put_plain(at, &row).map(|()| CommandOutcome::default())
+}
+
+/// Drops the heads that cover more than the restored files have, and notes the loss. No command of a log does this.
+pub(crate) fn reopen_cut_files(
+    batch: &mut CommandBatch<'_, '_>,
+    lengths: &BTreeMap<String, u64>,
+) -> Result<(), ApplyError> {
+    for stored in batch.stored_rows(&log_head_key("")) {
+        let Some(row) = batch.get_plain::<LogHeadRow>(&stored.key)? else { continue };
+        let length =
+            UsersRowKind::LogHead.read_name(&stored.key).and_then(|file| lengths.get(file));
+        let lost = count_sealed(&row).saturating_sub(length.copied().unwrap_or_default());
+        if lost > 0 {
+            let (expires_ms, lost_bytes) = (row.expires_ms, row.lost_bytes + lost);
+            let row = LogHeadRow { format: FORMAT, expires_ms, lost_bytes, ..Default::default() };
+            batch.put_plain(stored.key.to_vec(), &row)?;
+        }
+    }
+    Ok(())
 }
 
 /// Notes the time of a head that expires. So an audit sees if one was deleted before its time.

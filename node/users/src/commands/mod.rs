@@ -10,7 +10,7 @@ pub(super) mod erase;
 mod event_rows;
 mod expire;
 pub(super) mod links;
-mod log_heads;
+pub(crate) mod log_heads;
 pub(super) mod orders;
 pub(super) mod restored_part;
 mod tallies;

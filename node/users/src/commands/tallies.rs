@@ -2,7 +2,7 @@
 
 use bailiwick_core::report::TallyCounts;
 use bailiwick_core::rng::CounterRng;
-use bailiwick_proto::store::{CensusChange, ListLabel, RevenueChange, TallyChange, TallyRow};
+use bailiwick_proto::store::{CensusRow, ListLabel, RevenueChange, TallyChange, TallyRow};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
@@ -80,9 +80,9 @@ pub(super) fn add_revenue(
 /// Adds a node's counts to the cells of the census.
 pub(super) fn add_to_census(
     batch: &mut CommandBatch<'_, '_>,
-    change: &CensusChange,
+    cells: &[CensusRow],
 ) -> Result<CommandOutcome, ApplyError> {
-    for (label, mut cell) in change.cells.iter().cloned().map(row_to_census) {
+    for (label, mut cell) in cells.iter().cloned().map(row_to_census) {
         let key = census_key(label.day, &label);
         if let Some(stored) = skip_damaged(batch.get_plain(&key))?.flatten() {
             cell.add_cell(&row_to_census(stored).1);

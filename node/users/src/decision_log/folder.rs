@@ -102,6 +102,17 @@ pub fn list_logs(dir: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
     Ok(logs.filter_map(|log| Some((read_members(&log).into_iter().next()?, log))).collect())
 }
 
+/// Returns the length of each file of all logs, by `<log>/<file>`.
+pub fn measure_files(dir: &Path) -> io::Result<BTreeMap<String, u64>> {
+    let mut lengths = BTreeMap::new();
+    for (log, folder) in list_logs(dir)? {
+        for (name, path) in list_files(&folder)? {
+            lengths.insert(format!("{log}/{name}"), path.metadata()?.len());
+        }
+    }
+    Ok(lengths)
+}
+
 fn read_members(log: &Path) -> Vec<String> {
     fs::read_to_string(log.join(MEMBERS_FILE))
         .unwrap_or_default()

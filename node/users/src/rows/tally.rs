@@ -124,6 +124,7 @@ pub fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
         people: cell.people.0.into(),
         moments: cell.values.iter().flat_map(|values| values.0).collect(),
         items: cell.items.0.into_iter().collect(),
+        k_min: cell.k_min,
     }
 }
 
@@ -136,6 +137,7 @@ pub(crate) fn row_to_census(row: CensusRow) -> (CensusLabel, CensusCell) {
             MeanEstimate(moments.get(at).copied().unwrap_or_default())
         }),
         items: ItemSketch(row.items.into_iter().collect()),
+        k_min: row.k_min,
     };
     (row.label.unwrap_or_default(), cell)
 }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use crate::console::parts::{render_named_variant, render_panel, render_state, render_table};
 use crate::console::report::plots::{render_bar, render_columns};
-use crate::console::text::{capitalize, name_code, reveal_controls};
+use crate::console::text::{capitalize, name_age, name_code, reveal_controls};
 
 /// Each measure with its name and its meaning.
 const MEASURES: [(&str, &str, &str); 5] = [
@@ -39,6 +39,7 @@ fn describe_measure(code: &str) -> (&str, &str) {
 pub(super) fn spell_out_alert(alert: &str) -> String {
     let spell_out = |word: &str| match word.trim_end_matches(',').parse() {
         Ok(variant) => format!("lists by “{}”,", describe_variant(variant).name),
+        Err(_) if word.starts_with(|letter: char| letter.is_ascii_uppercase()) => name_code(word),
         Err(_) => word.replace('_', " "),
     };
     Vec::from_iter(alert.split(' ').map(spell_out)).join(" ")
@@ -102,7 +103,11 @@ fn render_share(interval: Option<&MeanInterval>) -> Markup {
 
 fn render_counterfactuals(report: &AuditReport) -> Markup {
     let rows = html! { @for it in &report.counterfactuals { tr {
-        th scope="row" { (capitalize(&it.fact.replace('_', " "))) " " @if it.fact == "place" { (name_code(&it.value)) } @else { (reveal_controls(&it.value)) } }
+        th scope="row" { @match it.fact.as_str() {
+            "place" => { "Living in " (name_code(&it.value)) }
+            "age_band" => { "Age " (name_age(&it.value)) }
+            fact => { (capitalize(fact)) " " (reveal_controls(&it.value)) }
+        } }
         td { (it.histories) } td { (render_share(it.whole.as_ref())) } td { (render_share(it.beyond_law.as_ref())) }
     } } };
     render_panel(

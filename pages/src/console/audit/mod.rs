@@ -8,7 +8,7 @@ use bailiwick_proto::v1::AuditReport;
 use maud::{Markup, html};
 
 use super::StaffView;
-use super::parts::{NO_LEGAL_ADVICE, render_intro, render_place_options};
+use super::parts::{NO_LEGAL_ADVICE, render_home_options, render_intro};
 use super::text::{capitalize, format_time, name_code};
 use crate::layout::render_file;
 
@@ -30,7 +30,7 @@ fn describe_scope(report: &AuditReport) -> String {
 fn render_body(report: &AuditReport) -> Markup {
     html! {
         @if !report.silent_nodes.is_empty() {
-            p.alert { "Out of reach: " (report.silent_nodes.join(", ")) ". Their last minute of counts may be missing." }
+            p.alert { "Out of reach: " (report.silent_nodes.join(", ")) ". Their last counts may be missing." }
         }
         @for alert in &report.alerts { p.alert { b { "Alert: " } (figures::spell_out_alert(alert)) "." } }
         (figures::render_figures(report))
@@ -65,7 +65,7 @@ pub fn render_audit(view: &StaffView, report: &AuditReport) -> String {
             form {
                 label { "Place " select name="place" {
                     option value="" { "All residents" }
-                    (render_place_options(&view.list_own_places(), report.place()))
+                    (render_home_options(&view.law, &view.list_own_places(), report.place()))
                 } }
                 label { "From " input name="from" type="date" value=(report.from); }
                 label { "To " input name="to" type="date" value=(report.to); }

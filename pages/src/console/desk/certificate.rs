@@ -69,9 +69,13 @@ pub fn render_certificate(request: &v1::DeskRequest, summary: &v1::UserSummary) 
         title,
         &html! { .certificate {
             (render_intro(title, format!("The recommender no longer uses these data. {}", describe_progress(erasure))))
-            @if summary.found { p.alert { "The person has used the service since, so new data are stored." } }
+            @if summary.consent.is_some() { p.alert { "The person has used the service since, so new data are stored." } }
             dl.fields { @for (name, value) in facts { dt { (name) } dd { (value) } } }
             (render_table("Stores", &["Data", "State"], rows))
+            p.muted {
+                "The erasure covers the guests that were merged with this person. "
+                (super::describe_other_homes(summary).join(" "))
+            }
             details { summary { "The domain's signature of this report (JWS)" } pre { (erasure.signature()) } }
         } },
     )

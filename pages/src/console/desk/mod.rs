@@ -8,8 +8,57 @@ use maud::{Markup, html};
 
 pub use self::certificate::render_certificate;
 use super::StaffView;
-use super::parts::{render_intro, render_panel, render_place_options, render_state, render_table};
-use super::text::{capitalize, format_time, name_code, reveal_controls};
+use super::parts::{render_home_options, render_intro, render_panel, render_state, render_table};
+use super::text::{capitalize, format_time, name_age, name_code, reveal_controls};
+
+fn describe_choices(choices: &v1::Consent) -> String {
+    let consent = match choices.consent.as_str() {
+        "granted" => "The person consents to a profile.",
+        "parental" => "A parent consents to a profile.",
+        "none" => "The person has not answered whether they consent to a profile.",
+        "withdrawn" => "The person has withdrawn their consent to a profile.",
+        _ => "The person refuses a profile.",
+    };
+    let switch = if choices.toggle == "off" { " Personal lists are switched off." } else { "" };
+    format!("{consent}{switch}")
+}
+
+fn describe_other_ids(summary: &v1::UserSummary) -> Option<String> {
+    let guests = match summary.guests {
+        _ if summary.is_guest => {
+            return Some("This id is a guest that was merged into an account. An erasure takes that account too.".into());
+        }
+        0 => return None,
+        1 => "1 guest was".to_owned(),
+        guests => format!("{guests} guests were"),
+    };
+    Some(format!(
+        "{guests} merged into this account. The figures, the export and an erasure include them."
+    ))
+}
+
+fn describe_other_homes(summary: &v1::UserSummary) -> Vec<String> {
+    let mut lines = Vec::from_iter(summary.former_homes.iter().map(|home| {
+        let reach = if home.is_erasable {
+            "The person has moved from there. An erasure here reaches them; for an export, ask the staff there."
+        } else {
+            "That is the person's home, or was. Ask the staff there to export or erase them."
+        };
+        format!("Data under this id are stored in {}. {reach}", name_domain(&home.domain))
+    }));
+    let join = |domains: &[String]| {
+        let names = Vec::from_iter(domains.iter().map(|domain| name_domain(domain)));
+        (!names.is_empty()).then(|| names.join(" and "))
+    };
+    lines.extend(
+        join(&summary.unreachable)
+            .map(|all| format!("No answer came from {all}. Look again later.")),
+    );
+    lines.extend(join(&summary.not_asked).map(|all| {
+        format!("The law keeps this id from {all}. If the person lived there before, ask the staff there.")
+    }));
+    lines
+}
 
 /// Returns what was found, one sentence a line. It names no user.
 #[must_use]
@@ -17,24 +66,25 @@ pub fn describe_user(summary: &v1::UserSummary) -> Vec<String> {
     let (home, erasure) = (name_domain(&summary.domain), summary.erasure.as_ref());
     let erasure = erasure.filter(|erasure| erasure.found != Some(false));
     let mut lines = vec![match (summary.found, erasure) {
+        (true, _) if summary.consent.is_none() => {
+            format!("Nothing of this person has reached {home}.")
+        }
         (true, _) => format!("This person's data are stored in {home}."),
         (false, Some(_)) => format!("Nothing is stored about this person in {home} any more."),
         (false, None) => format!(
             "No such person in {home}. Check the home, and use the app's id, not an e-mail address."
         ),
     }];
-    lines.extend(
-        summary
-            .facts
-            .iter()
-            .map(|it| format!("The app names the home {} and the age {}.", it.home, it.age_band)),
-    );
-    lines.extend(
-        summary
-            .consent
-            .iter()
-            .map(|it| format!("Consent: {}. Personal lists: {}.", it.consent, it.toggle)),
-    );
+    lines.extend(summary.facts.iter().map(|it| {
+        format!(
+            "The app says: the home is {}, and the age is {}.",
+            name_code(&it.home),
+            name_age(&it.age_band)
+        )
+    }));
+    lines.extend(summary.consent.iter().map(describe_choices));
+    lines.extend(describe_other_ids(summary));
+    lines.extend(describe_other_homes(summary));
     lines.extend(summary.visitor_slices.iter().map(|domain| {
         format!(
             "Events of a visit stay in {}. An erasure reaches them, and the export does not.",
@@ -100,7 +150,7 @@ fn render_open_case(view: &StaffView, case: &v1::DeskCase) -> Markup {
                 blockquote.quoted { @for line in complaint.text.lines() { (reveal_controls(line)) "\n" } }
                 @if let Some(item) = &complaint.item { small { "About the item " (reveal_controls(item)) } }
             }
-            None if case.kind == "complaint" => { p.muted { "The text is gone: the person was erased, has moved, or was merged into an account." } }
+            None if case.kind == "complaint" => { p.muted { "The text is gone: the person was erased." } }
             None => { p.muted { "This did not finish. Find the person, and try again." } }
         }
         form data-case=(case.id) {
@@ -127,7 +177,7 @@ pub fn render_desk(view: &StaffView, cases: &v1::DeskCases) -> String {
             (render_panel("Find a person", html! {
                 form #find-user method="post" {
                     label { "The person's id in the app" input name="user" maxlength="128" autocomplete="off" required; }
-                    label { "Home" select name="home" { (render_place_options(&homes, view.law.location.as_str())) } }
+                    label { "Home" select name="home" { (render_home_options(&view.law, &homes, view.law.location.as_str())) } }
                     label { "The request arrived on" input name="received" type="date" max=(view.law.today); }
                     label { "Issuer, if asked for" input name="issuer" autocomplete="off"; }
                     button.button.primary { "Find" }

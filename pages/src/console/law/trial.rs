@@ -9,7 +9,7 @@ use maud::{Markup, html};
 
 use super::places::{PACK_PATH, render_alerts};
 use crate::console::parts::{render_intro, render_panel, render_place_options, render_sentence};
-use crate::console::text::{name_signal, spell_out_codes};
+use crate::console::text::{name_code, name_signal, spell_out_codes};
 use crate::console::{LawView, PageQuery, StaffView};
 
 /// A step with more rules than this begins folded.
@@ -93,7 +93,7 @@ fn render_field(law: &LawView, TrialField { name, label, value, choices }: &Tria
         @match *name {
             "as_of" => { input type="date" name=(name) value=(value) required; }
             "home" | "location" => { select name=(name) {
-                @if law.find_current(value).is_none() && value != "XX" { option { (value) } }
+                @if law.find_current(value).is_none() && value != "XX" { option value=(value) { (name_code(value)) } }
                 (render_place_options(&law.list_places(), value))
                 option value="XX" selected[value == "XX"] { "A place without a pack" }
             } }
@@ -108,6 +108,7 @@ fn name_choice<'a>(field: &str, choice: &'a str) -> &'a str {
     match (field, choice) {
         ("gpc" | "home_reachable", "0") => "no",
         ("gpc" | "home_reachable", _) => "yes",
+        ("consent", "none") | (_, "unset") => "no answer",
         (_, "na") => "not needed",
         (_, "vlop") => "very large platform",
         (_, "vod") => "video on demand",
@@ -121,12 +122,15 @@ fn render_answer(law: &LawView, input: &DecisionInput) -> Markup {
     html! {
         section.panel.verdict {
             p.label { "What the list may use" }
-            h2 { (describe_variant(decision.variant).name) " " code.muted #variant { (decision.variant) } }
+            h2 #variant { (describe_variant(decision.variant).name) }
             ul.signals { @for signal in Signal::ALL {
                 @let is_barred = !decision.granted_signals.contains(*signal);
                 li.barred[is_barred] { @if is_barred { span.spoken { "not " } } (name_signal(*signal)) }
             } }
-            p.muted { code { (decision.reasons.join(" · ")) } }
+            details {
+                summary { "As the API says it" }
+                p.muted { code { (decision.variant) ": " (decision.reasons.join(" · ")) } }
+            }
         }
         (render_panel("The eight steps", html! { ol.timeline {
             @for step in &explain_decision(&applicable, &decision) { (render_decision_step(step)) }

@@ -1,0 +1,137 @@
+//! Counts lists and answers for the shop's report and the regulator's. The counts wait in memory for a few seconds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bailiwick_core::limits;
+use bailiwick_core::policy::{ClosedEnum as _, LimitKind, PersonalizationToggle};
+use bailiwick_core::report::{CensusCell, TallyKind, day_to_month};
+use bailiwick_node_users::{ConsentState, census_to_row};
+use bailiwick_proto::store::{ListLabel, TallyChange};
+use parking_lot::Mutex;
+use prost::Message as _;
+
+use super::census::{CensusName, MeasuredList, name_counted_place};
+use crate::service::EventService;
+use crate::service::caller::VerifiedCaller;
+use crate::service::recommend::label::LabeledList;
+
+/// A node that dies loses the counts of this time.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// More people of one label would hardly set another bit.
+const PEOPLE_MAX: usize = 2048;
+const CENSUS_CELLS_PER_COMMAND: usize = 128;
+
+/// The counts that the domain does not have yet.
+#[derive(Default)]
+pub(crate) struct UnsentCounts(Mutex<CountedCells>);
+
+#[derive(Default)]
+struct CountedCells {
+    /// The number of lists and their people, by encoded label.
+    tallies: BTreeMap<Vec<u8>, (u64, BTreeSet<u32>)>,
+    /// By day and name.
+    census: BTreeMap<(u32, CensusName), CensusCell>,
+}
+
+impl CountedCells {
+    fn count_in_census(&mut self, day: u32, name: CensusName, person: u64) -> &mut CensusCell {
+        let cell = self.census.entry((day, name)).or_default();
+        cell.count += 1;
+        cell.people.add_person(person);
+        cell
+    }
+}
+
+impl EventService {
+    /// Returns the number that stands for a user all month. The data directory must not show whose bit is set.
+    fn number_person(&self, caller: &VerifiedCaller, day: u32) -> Option<u64> {
+        let (shards, (issuer, subject)) = (&self.users.shards, caller.user_identity()?);
+        let (key, month) = (shards.user_key(issuer, subject), *day_to_month(day).start());
+        Some(u128::from_le_bytes(shards.case_id(&key, &[&month.to_be_bytes()])) as u64)
+    }
+
+    /// Counts a served list. Each request without a token counts as another person.
+    pub(in crate::service) fn count_list(
+        &self,
+        caller: &VerifiedCaller,
+        list: &LabeledList,
+        measured: Option<MeasuredList>,
+    ) {
+        if caller.is_probe() {
+            return;
+        }
+        let (day, label) = (list.label.day, list.label.encode_to_vec());
+        let person = self.number_person(caller, day).unwrap_or(u64::from_le_bytes(list.nonce));
+        let mut unsent = self.unsent_counts.0.lock();
+        if let Some(mut measured) = measured {
+            let name = std::mem::take(&mut measured.name);
+            measured.add_to_cell(unsent.count_in_census(day, name, person));
+        }
+        if let Some(person) = list.person {
+            let (lists, people) = unsent.tallies.entry(label).or_default();
+            *lists += 1;
+            if people.len() < PEOPLE_MAX {
+                people.insert(person);
+            }
+        }
+    }
+
+    /// Counts what a user has changed. A repeated answer is none.
+    pub(in crate::service) fn count_answers(
+        &self,
+        caller: &VerifiedCaller,
+        before: &ConsentState,
+        after: &ConsentState,
+    ) {
+        let (law, day) = (self.context.resolve_law(caller.home(), caller.home()), self.today());
+        let is_counted = law.policy.limits.dp_epsilon_max.is_none() && !caller.is_probe();
+        let (true, Some(pack), Some(person)) =
+            (is_counted, law.packs.first(), self.number_person(caller, day))
+        else {
+            return;
+        };
+        let is_off = after.toggle != before.toggle && after.toggle == PersonalizationToggle::Off;
+        let consent = (after.consent != before.consent).then(|| after.consent.as_str());
+        for consent in consent.into_iter().chain(is_off.then_some("switched_off")) {
+            let place = name_counted_place(pack, caller.home());
+            let name = CensusName { place, consent, ..CensusName::default() };
+            self.unsent_counts.0.lock().count_in_census(day, name, person);
+        }
+    }
+
+    pub(crate) async fn maintain_counts(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(FLUSH_INTERVAL).await;
+            self.flush_counts().await;
+        }
+    }
+
+    /// Proposes each count once. After an unknown outcome, a second try could count it twice.
+    pub(crate) async fn flush_counts(&self) {
+        let CountedCells { tallies, census } = std::mem::take(&mut *self.unsent_counts.0.lock());
+        let tallies =
+            Vec::from_iter(tallies.into_iter().map(|(label, (lists, people))| TallyChange {
+                label: ListLabel::decode(label.as_slice()).ok(),
+                counts: TallyKind::List.to_counts(lists).into(),
+                people: people.into_iter().collect(),
+                ..TallyChange::default()
+            }));
+        let (context, mut k_min) = (&self.context, None);
+        let find_floor =
+            || context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now());
+        let census = Vec::from_iter(census.into_iter().map(|((day, name), cell)| {
+            let k_min = Some(*k_min.get_or_insert_with(find_floor));
+            census_to_row(name.into_label(day), CensusCell { k_min, ..cell })
+        }));
+        let mut tallies = tallies.chunks(limits::EVENTS_MAX);
+        let mut census = census.chunks(CENSUS_CELLS_PER_COMMAND);
+        while tallies.len() + census.len() > 0 {
+            let part = (tallies.next().unwrap_or_default(), census.next().unwrap_or_default());
+            if let Err(failure) = self.propose_tallies(0, part).await {
+                tracing::debug!(%failure, "the reports miss some counts");
+            }
+        }
+    }
+}
