@@ -133,10 +133,10 @@ test("a colleague sees the effect, approves and starts it", async () => {
 
 test("try it follows the new law in eight steps", async () => {
   await follow(ben, "Try it");
-  await see(ben, "#variant", "explicit_only");
+  await see(ben, "#variant", "Own choices");
   await ben.getByLabel("Place of the request").selectOption("US-NY");
   await ben.selectOption("[name=consent]", "refused");
-  await see(ben, "#variant", "contextual");
+  await see(ben, "#variant", "Context only");
   assert.equal(await ben.locator(".timeline > li").count(), 8);
   await audit(ben, "try");
   assert.match(await (await fetch(cluster.shop)).text(), /Order &lt;b&gt;7/, "the shop cites the new rule");
@@ -277,23 +277,57 @@ test("an officer answers a request for access, erases, and gets the certificate"
   assert.equal(await auditFile(certificate, "certificate"), 1, "it prints on one page");
 });
 
+async function barProfilingBelow16() {
+  await ada.getByLabel("For people below").fill("16");
+  await ada.getByLabel("The law behind it").fill('Order "16"');
+  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
+  await press(ada, "Add the rule");
+}
+
+async function passDraft(...approvers) {
+  await ada.getByLabel("Reason").fill("An order demands it.");
+  await ada.getByLabel("Citation").fill("Order 16");
+  await sign(ada, "Sign the draft", "draft");
+  await sign(ada, "Submit for approval", "submitted");
+  for (const page of approvers) {
+    await page.goto(ada.url());
+    await sign(page, "Sign the approval");
+  }
+  await sign(approvers.at(-1), "Activate", "active");
+}
+
+async function tryChildIn(place) {
+  await ben.goto(`${origin}/console/try?home=${place}&location=${place}&age_band=15&consent=parental`);
+  await see(ben, "#variant", "Context only");
+  assert.match(await ben.locator("#answer").textContent(), /Order "16"/);
+}
+
 test("an officer bars profiling below 16 in France, without TOML", async () => {
   await follow(ada, "Places");
   await follow(ada, "France");
   await see(ada, ".panel", "Events are kept at most");
   await follow(ada, "New version");
-  await ada.getByLabel("For people below").fill("16");
-  await ada.getByLabel("The law behind it").fill('Order "16"');
-  await see(ada, "#sentence", "For people below 16: a list may use the context only.");
-  await press(ada, "Add the rule");
+  await barProfilingBelow16();
   await see(ada, "#check", "A tightening");
-  await sign(ada, "Sign the draft", "draft");
-  await sign(ada, "Submit for approval", "submitted");
-  await ben.goto(ada.url());
-  await sign(ben, "Sign the approval", "approved");
-  await sign(ben, "Activate", "active");
-  await ben.goto(`${origin}/console/try?home=EU-FR&location=EU-FR&age_band=15`);
-  await see(ben, "#variant", "contextual");
+  await passDraft(ben);
+  await tryChildIn("EU-FR");
+});
+
+test("an officer does the same in Austria, which has no pack and whose code the union has", async () => {
+  const beginDraft = async () => {
+    await follow(ada, "Drafts");
+    await ada.locator("select[name=pack]").selectOption({ label: "Austria (EU-AT)" });
+    await press(ada, "Open the editor");
+  };
+  await beginDraft();
+  await follow(ada, "take it out of that pack");
+  await see(ada, "#check", "It needs");
+  await passDraft(...((await ada.locator("#check").textContent()).includes("one approver") ? [ben] : [ben, cleo]));
+  await beginDraft();
+  await barProfilingBelow16();
+  await see(ada, "#check", "two approvers");
+  await passDraft(ben, cleo);
+  await tryChildIn("AT");
 });
 
 test("an officer hands a regulator last month's report, and this month's has the day's work", async () => {

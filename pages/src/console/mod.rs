@@ -20,7 +20,7 @@ mod view;
 pub use audit::{render_audit, render_audit_file};
 pub use change::draft::render_draft;
 pub use change::drafts::render_drafts;
-pub use change::editor::{render_check, render_editor};
+pub use change::editor::{render_check, render_editor, render_first_editor};
 pub use change::effect::{describe_expiring, render_effect};
 pub use change::keys::render_keys;
 pub use change::log::render_log;

@@ -94,12 +94,17 @@ async fn show_editor(caller: LoggedIn, query: Query<PageQuery>) -> PageResult {
     let view = caller.fetch_view().await?;
     let base = match (query.get("draft"), query.get("pack").filter(|pack| !pack.is_empty())) {
         (Some(id), _) => PackFile::parse(caller.fetch_draft(id).await?.source()).ok(),
+        (_, Some(pack)) if view.status.packs.iter().all(|stored| stored.pack != *pack) => {
+            let place = pack.parse().map_err(|_| ConsoleError::NotFound("place"))?;
+            return caller.render(move || pages::render_first_editor(&view, &place)).await;
+        }
         (_, Some(pack)) => {
             Some(fetch_version(&caller, &view, pack, read_number(&query, "version")?).await?)
         }
         _ => None,
     };
-    caller.render(move || pages::render_editor(&view, base.as_ref())).await
+    let without = query.get("without").and_then(|place| place.parse().ok());
+    caller.render(move || pages::render_editor(&view, base.as_ref(), without.as_ref())).await
 }
 
 async fn show_draft(caller: LoggedIn, Path(id): Path<String>) -> PageResult {

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 
 use crate::console::StaffView;
 use crate::console::parts::{
-    SigningForm, render_grounds, render_intro, render_panel, render_place_options, render_state,
+    SigningForm, render_grounds, render_home_options, render_intro, render_panel, render_state,
     render_step,
 };
 use crate::console::text::{capitalize, format_time, format_wait, shorten_id};
@@ -39,9 +39,9 @@ pub fn render_drafts(view: &StaffView) -> String {
             }
             div { (render_panel("Begin a draft", html! {
                 form action="/console/drafts/new" {
-                    label { "Pack" select name="pack" {
-                        (render_place_options(&view.list_own_places(), view.law.location.as_str()))
-                        option value="" { "A new pack" }
+                    label { "Place" select name="pack" {
+                        (render_home_options(&view.law, &view.list_own_places(), view.law.location.as_str()))
+                        option value="" { "Another place" }
                     } }
                     button.button.primary { "Open the editor" }
                 }

@@ -1,30 +1,59 @@
 //! The editor of a pack file, and the checks that run while a person types.
 
+use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{FieldChange, PACK_FIELDS, PackFile, PlaceChange, StrictnessChange};
 use maud::html;
 
 use super::rule_form::render_rule_form;
+use super::short_codes::{list_free_codes, render_kept_codes, write_codes};
 use crate::console::law::diff::{
     preview_version, render_changed_sentences, render_successor, render_term_changes,
 };
 use crate::console::parts::{SigningForm, render_grounds, render_intro, render_panel};
+use crate::console::text::{name_code, name_place};
 use crate::console::{LawView, StaffView};
 
 const PROBLEMS_SHOWN_MAX: usize = 20;
 
-/// Renders the editor, with the next version of `base` or with the outline of a new pack.
+/// Renders the editor, with the next version of `base` or with the outline of a new pack. The next version leaves the
+/// codes of the place `without` to a pack of its own.
 #[must_use]
-pub fn render_editor(view: &StaffView, base: Option<&PackFile>) -> String {
-    let source =
-        base.map_or_else(|| outline_pack(&view.law), |file| write_next_version(view, file));
+pub fn render_editor(
+    view: &StaffView,
+    base: Option<&PackFile>,
+    without: Option<&Jurisdiction>,
+) -> String {
+    match base {
+        Some(file) => {
+            let subject = format!("the next pack of {}.", name_place(file));
+            render_source_form(view, &subject, &write_next_version(view, file, without))
+        }
+        None => render_source_form(view, "a new pack.", &outline_pack(&view.law)),
+    }
+}
+
+/// Renders the editor for a place that has lived under the pack of a larger one.
+#[must_use]
+pub fn render_first_editor(view: &StaffView, place: &Jurisdiction) -> String {
+    let (law, name) = (&view.law, name_code(place.as_str()));
+    let larger = place.prefixes().filter(|code| law.find_current(code).is_some());
+    let parent = larger.max_by_key(|code| code.len()).unwrap_or_default();
+    let source = format!(
+        "schema = 2\npack = \"{place}\"\nversion = 1\ntitle = \"{name}\"\ninherits = \"{parent}\"\n\
+         {}effective_from = {}\n",
+        write_codes(list_free_codes(law, place).iter()),
+        law.today
+    );
+    render_source_form(view, &format!("the first pack of {name}."), &source)
+}
+
+fn render_source_form(view: &StaffView, subject: &str, source: &str) -> String {
     let form = SigningForm {
         action: "pack",
         button: "Sign the draft",
         role: Some("author"),
         ..SigningForm::default()
     };
-    let subject =
-        base.map_or_else(|| "a new pack.".to_owned(), |file| format!("the next {}.", file.pack()));
     view.render_page("Drafts", "New draft", &html! {
         (render_intro(
             html! { "Write " em { (subject) } },
@@ -58,7 +87,7 @@ fn outline_pack(law: &LawView) -> String {
 }
 
 /// Gives a file the next free number, and a first day that is not past. Its other lines stay.
-fn write_next_version(view: &StaffView, file: &PackFile) -> String {
+fn write_next_version(view: &StaffView, file: &PackFile, without: Option<&Jurisdiction>) -> String {
     let used = view.status.packs.iter().filter(|stored| stored.pack == file.pack().as_str());
     let next = used.map(|stored| stored.version).max().unwrap_or(0).saturating_add(1);
     let rewrite = |line: &str| match line.split_once('=').map(|(key, _)| key.trim()) {
@@ -66,6 +95,9 @@ fn write_next_version(view: &StaffView, file: &PackFile) -> String {
         Some("effective_from") => {
             format!("effective_from = {}\n", file.effective_from().max(view.law.today))
         }
+        Some("codes") if without.is_some() => write_codes(
+            file.codes().iter().filter(|code| !without.is_some_and(|it| code.is_within(it))),
+        ),
         _ => format!("{line}\n"),
     };
     file.text().trim_start_matches('\u{feff}').lines().map(rewrite).collect()
@@ -105,6 +137,7 @@ pub fn render_check(law: &LawView, source: &str) -> String {
             } } }
         },
         Ok((file, changes)) => html! {
+            @if let Some(warning) = render_kept_codes(law, &file) { (warning) }
             @match FieldChange::combine_all(changes.iter().flat_map(|change| &change.fields)) {
                 StrictnessChange::Same => { p.alert.calm { b { "The file is sound. " } "It changes no answer." } }
                 StrictnessChange::Tightening => { p.alert.calm { b { "A tightening. " } "It needs one approver." } }

@@ -7,4 +7,5 @@ pub(super) mod effect;
 pub(super) mod keys;
 pub(super) mod log;
 pub(super) mod rule_form;
+mod short_codes;
 pub(super) mod suspensions;
