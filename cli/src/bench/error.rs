@@ -22,6 +22,9 @@ pub enum BenchError {
     /// The cluster is not one of `bailiwick dev`, and nothing gives tokens for users.
     #[error("the bench needs tokens for its users: add --key FILE or --tokens FILE")]
     NoUsers,
+    /// The CPU of the cluster or of its peer can't be measured.
+    #[error("the CPU can't be measured: {0}")]
+    Cpu(String),
     /// The key can't be used.
     #[error("the key can't be used: {0}")]
     Key(#[from] TokenSetupError),

@@ -9,6 +9,7 @@
 mod args;
 mod clients;
 mod command;
+mod cpu;
 mod error;
 mod fixture;
 mod load_generator;
@@ -50,14 +51,18 @@ pub async fn run(args: &BenchArgs, mut say: impl FnMut(&str)) -> Result<BenchRep
 /// As [`run`].
 #[allow(clippy::print_stdout)] // a command prints its result to standard output
 pub async fn run_and_report(args: BenchArgs) -> Result<(), BenchError> {
-    let report = run(&args, |line| eprintln!("{line}")).await?;
-    let text = if args.json {
-        serde_json::to_string(&report).unwrap_or_default()
+    let say = |line: &str| eprintln!("{line}");
+    let text = if args.cpu {
+        format_report(&cpu::measure_requests(&args, say).await?, args.json)
     } else {
-        report.to_string()
+        format_report(&run(&args, say).await?, args.json)
     };
     println!("{text}");
     Ok(())
+}
+
+fn format_report(report: &(impl serde::Serialize + ToString), is_json: bool) -> String {
+    if is_json { serde_json::to_string(report).unwrap_or_default() } else { report.to_string() }
 }
 
 #[cfg(test)]

@@ -1,0 +1,145 @@
+//! The kinds of requests whose CPU is measured. Each request excludes other items, so no answer serves twice.
+
+use std::collections::BTreeSet;
+
+use bailiwick_cli_client::{ApiClient, ClientError};
+use bailiwick_core::limits;
+use bailiwick_core::rng::CounterRng;
+use bailiwick_proto::v1;
+use serde_json::{Value, json};
+
+use crate::bench::BenchError;
+use crate::bench::fixture::BenchFixture;
+
+/// Histories, sessions and exclusions are drawn from this many pages of 100 recommended items.
+const PAGES: usize = 10;
+const LONG_HISTORY_EVENTS: u64 = 500;
+const USUAL_HISTORY_EVENTS: u64 = 50;
+const SESSION_ITEMS: u64 = 3;
+const EXCLUDED_ITEMS: u64 = 3;
+
+#[derive(Clone, Copy)]
+pub(super) enum RequestMix {
+    EmptyEcho,
+    FullEcho,
+    LongHistory,
+    OtherUsers,
+    Anonymous,
+    Category,
+}
+
+impl RequestMix {
+    /// The first is the unit of all ratios.
+    pub(super) const ALL: [Self; 6] = [
+        Self::EmptyEcho,
+        Self::FullEcho,
+        Self::LongHistory,
+        Self::OtherUsers,
+        Self::Anonymous,
+        Self::Category,
+    ];
+
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            Self::EmptyEcho => "an empty echo",
+            Self::FullEcho => "an echo with a list's bytes",
+            Self::LongHistory => "a user with a long history",
+            Self::OtherUsers => "another user and session",
+            Self::Anonymous => "anonymous",
+            Self::Category => "anonymous, one category",
+        }
+    }
+}
+
+pub(super) struct RequestSource {
+    anonymous: ApiClient,
+    admin: ApiClient,
+    /// The first has the long history.
+    users: Vec<ApiClient>,
+    items: Vec<String>,
+    categories: Vec<String>,
+    full_echo: String,
+}
+
+fn pick_from<T>(all: &[T], draws: CounterRng, number: u64) -> Option<&T> {
+    all.get(draws.draw_below(number, all.len().max(1) as u64) as usize)
+}
+
+/// Returns the items of the first pages of an anonymous list, and their categories.
+async fn collect_items(client: &ApiClient) -> Result<[Vec<String>; 2], ClientError> {
+    let (mut items, mut categories, mut page) = (Vec::new(), BTreeSet::new(), Value::Null);
+    for _ in 0..PAGES {
+        let request = json!({"limit": 100, "include": ["category"], "page": page});
+        let mut list: Value = client.post("/v1/recommendations", &request).await?;
+        let to_text = |value: Option<&Value>| Some(value?.as_str()?.to_owned());
+        for item in list.get("items").and_then(Value::as_array).into_iter().flatten() {
+            items.extend(to_text(item.get("item")));
+            categories.extend(to_text(item.pointer("/attributes/category/0")));
+        }
+        let Some(next) = list.get_mut("next_page") else { break };
+        page = next.take();
+    }
+    Ok([items, categories.into_iter().collect()])
+}
+
+impl RequestSource {
+    /// Gives each user of the bench a history. A second run sends the same events.
+    pub(super) async fn prepare(
+        client: &ApiClient,
+        fixture: &BenchFixture,
+    ) -> Result<Self, BenchError> {
+        let [items, categories] = collect_items(client).await?;
+        let users = fixture.user_tokens.iter().map(|token| client.with_token(token));
+        let users: Vec<_> = users.collect::<Result<_, _>>()?;
+        for (user, client) in (0..).zip(&users) {
+            let count = if user == 0 { LONG_HISTORY_EVENTS } else { USUAL_HISTORY_EVENTS };
+            let events = Vec::from_iter((0..count).map(|number| {
+                let item = pick_from(&items, CounterRng::new(user), number);
+                let kind = if number % 2 == 0 { "like" } else { "view" };
+                json!({"id": format!("history-{number}"), "item": item, "kind": kind})
+            }));
+            for events in events.chunks(limits::EVENTS_MAX) {
+                let _: v1::RecordEventsResponse =
+                    client.post("/v1/events", &json!({"events": events})).await?;
+            }
+        }
+        Ok(Self {
+            anonymous: client.clone(),
+            admin: client.with_token(&fixture.admin_token)?,
+            full_echo: json!(fixture.echo_recommend).to_string(),
+            users,
+            items,
+            categories,
+        })
+    }
+
+    /// Returns the caller, the path and the body of a request.
+    pub(super) fn draw_request(
+        &self,
+        mix: RequestMix,
+        seed: u64,
+    ) -> (&ApiClient, &'static str, String) {
+        let draws = CounterRng::new(seed);
+        let draw_items = |stream, count| {
+            Vec::from_iter(
+                (0..count).filter_map(|at| pick_from(&self.items, draws.derive_stream(stream), at)),
+            )
+        };
+        let exclude = draw_items(0, EXCLUDED_ITEMS);
+        let (user, body) = match mix {
+            RequestMix::EmptyEcho => return (&self.admin, "/v1/probe", "{}".into()),
+            RequestMix::FullEcho => return (&self.admin, "/v1/probe", self.full_echo.clone()),
+            RequestMix::LongHistory => (self.users.first(), json!({"exclude": exclude})),
+            RequestMix::OtherUsers => (
+                pick_from(self.users.get(1..).unwrap_or_default(), draws, 0).or(self.users.first()),
+                json!({"exclude": exclude, "session": draw_items(1, SESSION_ITEMS)}),
+            ),
+            RequestMix::Anonymous => (None, json!({"exclude": exclude})),
+            RequestMix::Category => {
+                let category = pick_from(&self.categories, draws, 0);
+                (None, json!({"exclude": exclude, "context": {"category": category}}))
+            }
+        };
+        (user.unwrap_or(&self.anonymous), "/v1/recommendations", body.to_string())
+    }
+}
