@@ -81,6 +81,9 @@ impl UserCommand {
             return Ok(writeln!(out)?);
         }
         if action == "erase" {
+            for domain in parse_response::<v1::ErasureReceipt>(&raw)?.not_asked {
+                writeln!(out, "The erasure was not sent to domain {domain}.")?;
+            }
             raw = ask_desk(&clients, "find", &request).await?;
         }
         let summary: v1::UserSummary = parse_response(&raw)?;

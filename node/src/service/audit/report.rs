@@ -57,7 +57,8 @@ impl ReportScope {
 fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
     let name_request = |StoredCase { user, id, row }: &StoredCase| {
         let complaint = (row.kind == CaseKind::Complaint.as_str()).then_some(*id);
-        (*user.as_bytes(), row.kind.clone(), row.received_ms / DAY_MS, complaint)
+        let user = complaint.is_none().then_some(*user.as_bytes());
+        (user, row.kind.clone(), row.received_ms / DAY_MS, complaint)
     };
     cases.sort_by_cached_key(|case| (name_request(case), case.row.answered_ms.unwrap_or(i64::MAX)));
     cases.dedup_by_key(|case| name_request(case));

@@ -243,7 +243,9 @@ impl UserService {
     ) -> Result<v1::DeskCase, Failure> {
         request.check()?;
         let id = validate::parse_erasure_id(&request.id)?;
-        let case = self.read_own_cases(staff).await?.into_iter().find(|case| case.id == id);
+        // A merge that broke off leaves a case twice. The open one comes first.
+        let cases = self.read_own_cases(staff).await?.into_iter().filter(|case| case.id == id);
+        let case = cases.min_by_key(|case| case.row.answered_ms);
         let case =
             case.ok_or_else(|| Failure::new(ErrorKind::NotFound, "there is no such case"))?;
         let complaint = self.find_complaint(&case).await?;

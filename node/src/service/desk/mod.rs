@@ -158,7 +158,10 @@ impl UserService {
         let count = |own: usize, of_guest: fn(&v1::GuestExport) -> usize| {
             (own + export.guests.iter().map(of_guest).sum::<usize>()) as u32
         };
-        let others = self.find_former_homes(&call.subject, &export.visitor_slices).await;
+        let erasure = self.erasures.report_last_erasure(&call.subject, &user).await?;
+        let erased_in = erasure.iter().flat_map(|it| &it.slices).map(|it| it.domain.clone());
+        let known = Vec::from_iter(erased_in.chain(export.visitor_slices.clone()));
+        let others = self.find_former_homes(&call.subject, &known).await;
         let mut visitor_slices = export.visitor_slices.clone();
         visitor_slices.extend(export.guests.iter().flat_map(|it| it.visitor_slices.clone()));
         visitor_slices.retain(|domain| others.found.iter().all(|home| home.domain != *domain));
@@ -182,7 +185,7 @@ impl UserService {
             facts: export.facts,
             visitor_slices: BTreeSet::from_iter(visitor_slices).into_iter().collect(),
             missing_nodes: export.missing_nodes,
-            erasure: self.erasures.report_last_erasure(&call.subject, &user).await?,
+            erasure,
             cases: self.cases_to_proto(cases).await,
         })
     }

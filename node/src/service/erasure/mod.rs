@@ -67,6 +67,11 @@ impl std::fmt::Display for ErasureReceiptId {
     }
 }
 
+/// Returns whether anything was stored. A former home that had the user, or gave no answer, leaves a "no" open.
+fn tell_found(erasure: &ErasureProgress) -> Option<bool> {
+    erasure.found.filter(|found| *found || erasure.former_homes.is_empty())
+}
+
 /// Erases users, and reports the progress of each erasure on every node of the domain.
 pub struct ErasureService {
     pub(crate) context: Arc<ServiceContext>,
@@ -113,7 +118,7 @@ impl ErasureService {
             not_asked: BTreeSet::from_iter(not_asked).into_iter().collect(),
             id: id.to_string(),
             asked_at: time_to_rfc3339(asked).unwrap_or_default(),
-            found: erasure.and_then(|erasure| erasure.progress.found),
+            found: erasure.and_then(|erasure| tell_found(&erasure.progress)),
             ..v1::ErasureReceipt::default()
         };
         let signature = self.users.receipt_signer.sign_erasure(&receipt, self.context.now());
@@ -197,7 +202,7 @@ impl ErasureService {
         let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
         let members_done =
             are_linked_done && members.iter().all(|member| member.stores.iter().all(is_settled));
-        let erasure = own.progress;
+        let (found, erasure) = (tell_found(&own.progress), own.progress);
         let report = v1::Erasure {
             id: id.to_string(),
             asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
@@ -207,7 +212,7 @@ impl ErasureService {
             slices,
             due_at: time_to_rfc3339(erasure.due_at),
             signature: None,
-            found: erasure.found,
+            found,
         };
         Ok(v1::Erasure {
             signature: self.users.receipt_signer.sign_erasure(&report, self.context.now()),

@@ -174,6 +174,7 @@ impl UserService {
         let moved = self.bring_history(account, guest, &handover).await?;
         // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.
         let is_erased = moved.events > 0
+            && !handover.has_open_complaint
             && self.build_handover(&guest.user, self.context.domain()).await?.fingerprint
                 == handover.fingerprint;
         let later = guest_time.plus_ms(1);

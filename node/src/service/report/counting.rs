@@ -119,10 +119,12 @@ impl EventService {
                 ..TallyChange::default()
             }));
         let (context, mut k_min) = (&self.context, None);
-        let find_floor =
-            || context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now());
+        let find_floor = || {
+            context.require_policy_lease().ok()?;
+            Some(context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now()))
+        };
         let census = Vec::from_iter(census.into_iter().map(|((day, name), cell)| {
-            let k_min = Some(*k_min.get_or_insert_with(find_floor));
+            let k_min = *k_min.get_or_insert_with(find_floor);
             census_to_row(name.into_label(day), CensusCell { k_min, ..cell })
         }));
         let mut tallies = tallies.chunks(limits::EVENTS_MAX);
