@@ -1,9 +1,10 @@
 //! Filters: they drop items that may not be shown. Each source gets one check that combines all filters, and ranking
 //! applies it again to each result.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use super::{ItemMetadata, RowId};
+use super::{ItemLookup, ItemMetadata, RowId};
 use crate::ids::{Jurisdiction, UnixMillis};
 use crate::limits::CLOCK_SKEW_MS_MAX;
 
@@ -58,7 +59,10 @@ impl CandidateFilter for JurisdictionFilter {
         "barred"
     }
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
-        !self.location.prefixes().any(|place| item.barred_in.iter().any(|b| b.as_str() == place))
+        !item
+            .barred_in
+            .iter()
+            .any(|barred| self.location.prefixes().any(|it| it == barred.as_str()))
     }
 }
 
@@ -93,5 +97,52 @@ impl CandidateFilter for ExcludedRowsFilter {
     }
     fn is_allowed(&self, row: RowId, _: &ItemMetadata) -> bool {
         !self.rows.contains(&row)
+    }
+}
+
+/// The verdicts that one ranking remembers. A row takes the place of another with the same remainder.
+const KEPT_VERDICTS: usize = 2048;
+
+/// Returns the check of a row by all filters. Most rows are checked by several sources, so it remembers its verdicts.
+pub(super) fn combine_filters(
+    filters: &[Box<dyn CandidateFilter + '_>],
+    catalog: &dyn ItemLookup,
+) -> impl Fn(RowId) -> bool {
+    let verdicts = vec![Cell::new(None); KEPT_VERDICTS];
+    move |row| {
+        let kept = verdicts.get(row as usize % KEPT_VERDICTS);
+        if let Some((_, is_allowed)) = kept.and_then(Cell::get).filter(|(own, _)| *own == row) {
+            return is_allowed;
+        }
+        let passes = |item| filters.iter().all(|filter| filter.is_allowed(row, item));
+        let is_allowed = catalog.metadata(row).is_some_and(passes);
+        kept.inspect(|kept| kept.set(Some((row, is_allowed))));
+        is_allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct SameItem(ItemMetadata);
+
+    impl ItemLookup for SameItem {
+        fn metadata(&self, _: RowId) -> Option<&ItemMetadata> {
+            Some(&self.0)
+        }
+
+        fn vector(&self, _: RowId) -> Option<&[f32]> {
+            None
+        }
+    }
+
+    #[test]
+    fn two_rows_that_share_a_place_keep_their_own_verdicts() {
+        let catalog = SameItem(ItemMetadata::new("a".parse().unwrap()));
+        let filters = [Box::new(ExcludedRowsFilter { reason: "blocked", rows: [7].into() }) as _];
+        let other = 7 + KEPT_VERDICTS as RowId;
+        let verdicts = [other, 7, 7, other, other].map(combine_filters(&filters, &catalog));
+        assert_eq!(verdicts, [true, false, false, true, true]);
     }
 }

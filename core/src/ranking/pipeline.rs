@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::filter::combine_filters;
 use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::slate::compose_slate;
 use super::{
@@ -121,17 +122,6 @@ pub fn collect_scores(
     score_candidates(request, &select_granted(request, sources), &|_| false, &keep, catalog).0
 }
 
-fn combine_filters(
-    filters: &[Box<dyn CandidateFilter + '_>],
-    catalog: &dyn ItemLookup,
-) -> impl Fn(RowId) -> bool {
-    |row| {
-        catalog
-            .metadata(row)
-            .is_some_and(|item| filters.iter().all(|filter| filter.is_allowed(row, item)))
-    }
-}
-
 fn select_granted<'a>(
     request: &RankingRequest,
     sources: &'a [Box<dyn CandidateSource + 'a>],
@@ -187,7 +177,7 @@ fn collect_candidates(
             passing_rows = Some(found.iter().map(|(row, _)| *row).collect());
         }
         for (row, score) in found.into_iter().take(kept) {
-            let scores = candidates.entry(row).or_default();
+            let scores = candidates.entry(row).or_insert_with(|| Vec::with_capacity(sources.len()));
             // A source that is asked twice can return a row twice.
             if scores.iter().all(|other| other.source != score.source) {
                 scores.push(score);
@@ -229,8 +219,12 @@ fn select_shortlist(
     catalog: &dyn ItemLookup,
     mut scored: Vec<(RowId, f32)>,
 ) -> Vec<(RowId, f32)> {
-    scored.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
+    scored.sort_unstable_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
     let most = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
+    if request.constraints.origin_quotas.0.is_empty() {
+        scored.truncate(most);
+        return scored;
+    }
     let mut listed: BTreeSet<RowId> = scored.iter().take(most).map(|(row, _)| *row).collect();
     for (place, share) in &request.constraints.origin_quotas.0 {
         let local = scored.iter().map(|(row, _)| *row);
@@ -248,7 +242,8 @@ fn score_with_all_sources(
     scores: &mut Vec<SourceScore>,
 ) {
     for source in sources {
-        if scores.iter().all(|score| score.source != source.name()) {
+        let name = source.name();
+        if scores.iter().all(|score| score.source != name) {
             scores.extend(source.score(row));
         }
     }

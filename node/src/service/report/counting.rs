@@ -121,7 +121,11 @@ impl EventService {
         let (context, mut k_min) = (&self.context, None);
         let find_floor = || {
             context.require_policy_lease().ok()?;
-            Some(context.policy.find_longest_limit(context.domain(), LimitKind::KMin, context.now()))
+            Some(context.policy.find_longest_limit(
+                context.domain(),
+                LimitKind::KMin,
+                context.now(),
+            ))
         };
         let census = Vec::from_iter(census.into_iter().map(|((day, name), cell)| {
             let k_min = *k_min.get_or_insert_with(find_floor);
