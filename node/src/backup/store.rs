@@ -11,6 +11,7 @@ use bailiwick_node_users::crypto::{DataKey, DomainSecret, SealContext};
 use bailiwick_proto::store::{BackupManifest, Sealed};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::data_dir::remove_tree;
+use bailiwick_raft::store::priority::BackgroundPriority;
 use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::local::LocalFileSystem;
@@ -51,7 +52,11 @@ fn seal_context(name: &str) -> SealContext {
 pub(super) async fn run_blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, BackupError> {
-    BlockingExecutor::Pool.call(work).await.map_err(BackupError::other)?.map_err(BackupError::other)
+    BlockingExecutor::Pool
+        .call_in_background(BackgroundPriority::Low, work)
+        .await
+        .map_err(BackupError::other)?
+        .map_err(BackupError::other)
 }
 
 /// Returns the names and lengths of a file's objects, with their offsets.

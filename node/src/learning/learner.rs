@@ -19,6 +19,7 @@ use bailiwick_proto::peer::{LearnKey, LearnKeyRequest, Serving, ServingRequest};
 use bailiwick_proto::store::LearningRun;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_raft::store::blocking::BlockingExecutor;
+use bailiwick_raft::store::priority::BackgroundPriority;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -162,13 +163,25 @@ impl FederatedLearning {
         self.order.commit_action(action, "the learning of a node").await
     }
 
-    /// Runs work that blocks on the disk or computes for long.
-    pub(crate) async fn run_blocking<T: Send + 'static>(
+    /// Runs work that blocks, and that a request may wait for: by a call, or by the catalog's lock.
+    pub(crate) async fn run_urgently<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let learning = Arc::clone(self);
         self.offload.call(move || work(&learning)).await.map_err(Failure::broken)?
+    }
+
+    /// Runs work that blocks on the disk or computes for long. It gives way to requests.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let learning = Arc::clone(self);
+        self.offload
+            .call_in_background(BackgroundPriority::Idle, move || work(&learning))
+            .await
+            .map_err(Failure::broken)?
     }
 
     pub(crate) fn control_group(

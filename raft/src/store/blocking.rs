@@ -8,6 +8,7 @@ use bailiwick_core::ids::GroupId;
 use tokio::task::JoinHandle;
 
 use crate::store::error::StoreError;
+use crate::store::priority::{BackgroundPriority, run_with_priority};
 use crate::types::MembershipRefusal;
 
 /// The executor for work that blocks on the disk.
@@ -42,9 +43,23 @@ impl BlockingExecutor {
             spawn_erased(Box::new(move || Box::new(work()))).await.map_err(io::Error::other)?;
         done.downcast().map(|done| *done).map_err(|_| io::Error::other("work changed its type"))
     }
+
+    /// Does the same for long work that no request waits for. It should hold no lock for long that a request needs.
+    pub async fn call_in_background<T: Send + 'static>(
+        self,
+        priority: BackgroundPriority,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        if self == Self::Inline {
+            return Ok(work());
+        }
+        let work = Box::new(move || Box::new(work()) as AnyResult);
+        let done = self.call(move || run_with_priority(priority, work)).await??;
+        done.downcast().map(|done| *done).map_err(|_| io::Error::other("work changed its type"))
+    }
 }
 
-type AnyResult = Box<dyn Any + Send>;
+pub(super) type AnyResult = Box<dyn Any + Send>;
 
 /// Spawns work of any type, so that tokio's code for a task is compiled once, and not for each closure.
 fn spawn_erased(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {

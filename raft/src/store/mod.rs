@@ -18,6 +18,7 @@ mod layer_stack;
 pub mod log_reserve;
 pub mod machine;
 pub mod open;
+pub mod priority;
 pub mod reader;
 pub mod rows;
 pub mod set_hash;

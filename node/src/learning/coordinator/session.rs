@@ -14,6 +14,7 @@ use bailiwick_learning::{
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_proto::store::{LearningPhase, PrivacySpent, SpendPrivacy};
+use bailiwick_raft::store::priority::BackgroundPriority;
 
 use super::parties::{RoundSum, SessionParties};
 use crate::learning::coordinator::participant_client::{ParticipantError, RoundWork, SessionSetup};
@@ -258,16 +259,18 @@ impl RunCoordinator {
         let checkpoint = self.checkpoint_is_due();
         let (writer, numbering) = (Arc::clone(&self.learning), Arc::clone(&self.numbering));
         let (run, options) = (self.run.run.clone(), self.options);
-        let stepped = self.learning.offload.call(move || {
-            let counts = total.into_update().and_then(|total| training.apply_update(&total));
-            if checkpoint
-                && counts.is_ok()
-                && let Err(error) = writer.checkpoints.write(&run, &options, &numbering, &training)
-            {
-                tracing::warn!(%error, "a checkpoint of learning was not written");
-            }
-            (training, counts)
-        });
+        let stepped =
+            self.learning.offload.call_in_background(BackgroundPriority::Idle, move || {
+                let counts = total.into_update().and_then(|total| training.apply_update(&total));
+                if checkpoint
+                    && counts.is_ok()
+                    && let Err(error) =
+                        writer.checkpoints.write(&run, &options, &numbering, &training)
+                {
+                    tracing::warn!(%error, "a checkpoint of learning was not written");
+                }
+                (training, counts)
+            });
         let broken = |error: std::io::Error| Failure::broken(error);
         let (training, counts) = stepped.await.map_err(broken)?;
         if checkpoint && counts.is_ok() {

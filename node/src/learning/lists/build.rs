@@ -83,7 +83,7 @@ impl FederatedLearning {
             let numbering = ItemNumbering::new(items.iter().map(|item| item.id.clone()).collect());
             Ok((items, blends, Arc::new(numbering)))
         };
-        let (items, blends, numbering) = self.run_blocking(read_catalog).await?;
+        let (items, blends, numbering) = self.run_urgently(read_catalog).await?;
         let (counts, popularity) = self.collect_counts(&shards).await?.into_iter().unzip();
         let users = self.collect_histories(shards, &numbering, None).await?;
         let sources = ListSources { items, blends, numbering, users, counts, popularity };

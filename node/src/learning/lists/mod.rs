@@ -122,14 +122,18 @@ impl ListsBuilder {
         let pause = learning.pause_after(began.elapsed());
         let interactions = draft.lists.stamp.interactions;
         let learns_blends = interactions >= outdated_from;
-        let serve = move |learning: &FederatedLearning| {
+        let learn = move |learning: &FederatedLearning| {
             if learns_blends {
                 draft.lists.blends = learning.learn_blends(&draft)?;
             }
-            learning.catalog.serve_lists(Arc::new(draft.lists));
+            Ok(Arc::new(draft.lists))
+        };
+        let lists = learning.run_blocking(learn).await?;
+        let serve = move |learning: &FederatedLearning| {
+            learning.catalog.serve_lists(lists);
             Ok(())
         };
-        learning.run_blocking(serve).await?;
+        learning.run_urgently(serve).await?;
         if learns_blends {
             self.blends_learned = Some((Instant::now(), interactions));
         }

@@ -99,7 +99,7 @@ impl FederatedLearning {
             learning.catalog.serve_lists(Arc::new(lists));
             Ok(())
         };
-        self.run_blocking(serve).await
+        self.run_urgently(serve).await
     }
 
     async fn receive_lists(&self, built_ms: i64) -> Result<Vec<u8>, Failure> {
@@ -165,6 +165,9 @@ fn lists_from_proto(shared: SharedLists) -> Option<ServedLists> {
     };
     let to_blend =
         |SharedBlend { weights, stale }| Some(Blend { weights: weights.try_into().ok()?, stale });
+    if shared.trends.iter().any(|trend| trend.item as usize >= shared.items.len()) {
+        return None;
+    }
     let items = shared.items.into_iter().map(|item| item.parse().ok());
     let kinds = shared.kinds.into_iter().map(|kind| (kind != NO_KIND).then_some(kind));
     let blends: Vec<Blend> = shared.blends.into_iter().map(to_blend).collect::<Option<_>>()?;

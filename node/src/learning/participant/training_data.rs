@@ -143,8 +143,8 @@ impl FederatedLearning {
     }
 
     pub(crate) fn read_item_groups(&self, numbering: &ItemNumbering) -> ItemGroups {
-        let catalog = self.catalog.view();
         let read = |item: &ItemId| {
+            let catalog = self.catalog.view();
             let item = catalog.find_row(item).and_then(|row| catalog.metadata(row));
             item.map(|item| (item.language.clone(), item.origin.clone())).unwrap_or_default()
         };

@@ -75,7 +75,7 @@ impl FederatedLearning {
                 StoredModelCard::decode(std::fs::read(path).ok()?.as_slice()).ok()
             }))
         };
-        if let Ok(Some(found)) = self.run_blocking(read).await {
+        if let Ok(Some(found)) = self.run_urgently(read).await {
             return Some(found);
         }
         let fetch = self.blob_transfer.fetch_blob(
@@ -85,6 +85,6 @@ impl FederatedLearning {
             None,
         );
         timeout(FETCH_TIMEOUT, fetch).await.ok()?.ok()?;
-        self.run_blocking(read).await.ok()?
+        self.run_urgently(read).await.ok()?
     }
 }
