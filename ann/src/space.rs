@@ -82,8 +82,9 @@ impl VectorSpace {
         has_unit_length.then_some(()).ok_or(AnnError::ZeroVector)
     }
 
-    /// Returns the exact score of two prepared vectors.
-    pub(crate) fn score(&self, a: &[f32], b: &[f32]) -> f32 {
+    /// Returns the exact score of two vectors of this space. For the cosine, neither may be longer than 1.
+    #[must_use]
+    pub fn score(&self, a: &[f32], b: &[f32]) -> f32 {
         match self.metric {
             Metric::Cosine => dispatch::dot(a, b).clamp(-1.0, 1.0),
             Metric::InnerProduct => dispatch::dot(a, b),

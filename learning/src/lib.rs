@@ -46,8 +46,8 @@ pub use review::{
 };
 pub use scoring::catalog::{CatalogScorer, UserItems};
 pub use scoring::model::{EmbeddingModel, SpectralScale, bf16_to_f32, f32_to_bf16};
-pub use scoring::similarity::SimilarityScorer;
-pub use texts::{ItemKinds, TextIndex, TextScores};
+pub use scoring::similarity::{PooledHistory, SimilarityScorer};
+pub use texts::{ItemKinds, TextIndex, TextScores, TextSums};
 pub use training::holdout::HoldoutSplit;
 pub use training::options::TrainingOptions;
 pub use training::round::{ContrastiveParams, ExampleGroup, RoundTask, TrainingRound};

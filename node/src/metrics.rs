@@ -72,7 +72,7 @@ impl Collector for NodeMetrics {
         self.encode_machine(&mut encoder)?;
         self.encode_upkeep(&mut encoder)?;
         self.encode_audit(&mut encoder)?;
-        self.encode_stages(&mut encoder)?;
+        self.encode_lists(&mut encoder)?;
         self.encode_ages(&mut encoder)
     }
 }
@@ -90,7 +90,10 @@ impl NodeMetrics {
         registry
     }
 
-    fn encode_stages(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+    fn encode_lists(&self, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (name, help) = ("open_users_bytes", "Memory of the users who asked lately");
+        let gauge = ConstGauge::new(u64_to_i64(self.0.users.shards().count_open_bytes() as u64));
+        gauge.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
         let (name, help) = ("list_cpu_seconds", "Processor time of lists by stage, from a sample");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         self.0.context.stage_meter.estimate_times().try_for_each(|(stage, time)| {

@@ -83,8 +83,12 @@ pub(crate) fn is_row_from(catalog: &dyn ItemLookup, row: RowId, place: &str) -> 
 }
 
 fn is_item_from(item: &ItemMetadata, place: &str) -> bool {
-    let rest = item.origin.as_deref().and_then(|origin| origin.strip_prefix(place));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+    item.origin.as_deref().is_some_and(|origin| is_within(origin, place))
+}
+
+/// Returns whether `inner` is the place `outer`, or a part of it.
+pub(super) fn is_within(inner: &str, outer: &str) -> bool {
+    inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
 /// The number of items from each place that a slate under construction still needs.

@@ -1,9 +1,10 @@
 //! Filters: they drop items that may not be shown. Each source gets one check that combines all filters, and ranking
 //! applies it again to each result.
 
-use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::cell::{Cell, LazyCell};
+use std::sync::Arc;
 
+use super::constraints::is_within;
 use super::{ItemLookup, ItemMetadata, RowId};
 use crate::ids::{Jurisdiction, UnixMillis};
 use crate::limits::CLOCK_SKEW_MS_MAX;
@@ -15,6 +16,11 @@ pub trait CandidateFilter {
 
     /// Returns whether the item may be shown.
     fn is_allowed(&self, row: RowId, item: &ItemMetadata) -> bool;
+
+    /// Returns the same for an [open item](ItemMetadata::open_since), if the filter needs no attribute for that.
+    fn is_open_row_allowed(&self, _row: RowId, _published: UnixMillis) -> Option<bool> {
+        None
+    }
 }
 
 /// Drops items that are hidden or out of stock.
@@ -28,6 +34,9 @@ impl CandidateFilter for UnavailableFilter {
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
         item.available
     }
+    fn is_open_row_allowed(&self, _: RowId, _: UnixMillis) -> Option<bool> {
+        Some(true)
+    }
 }
 
 /// Drops items that have expired, or are not published yet.
@@ -37,13 +46,22 @@ pub struct ExpiryFilter {
     pub now: UnixMillis,
 }
 
+impl ExpiryFilter {
+    fn is_past(self, time: UnixMillis) -> bool {
+        time <= self.now.plus_ms(CLOCK_SKEW_MS_MAX)
+    }
+}
+
 impl CandidateFilter for ExpiryFilter {
     fn name(&self) -> &'static str {
         "expired"
     }
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
         item.expires.is_none_or(|at| self.now < at)
-            && item.published.is_none_or(|at| at <= self.now.plus_ms(CLOCK_SKEW_MS_MAX))
+            && item.published.is_none_or(|at| self.is_past(at))
+    }
+    fn is_open_row_allowed(&self, _: RowId, published: UnixMillis) -> Option<bool> {
+        Some(self.is_past(published))
     }
 }
 
@@ -59,10 +77,10 @@ impl CandidateFilter for JurisdictionFilter {
         "barred"
     }
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
-        !item
-            .barred_in
-            .iter()
-            .any(|barred| self.location.prefixes().any(|it| it == barred.as_str()))
+        !item.barred_in.iter().any(|barred| is_within(self.location.as_str(), barred.as_str()))
+    }
+    fn is_open_row_allowed(&self, _: RowId, _: UnixMillis) -> Option<bool> {
+        Some(true)
     }
 }
 
@@ -80,6 +98,37 @@ impl CandidateFilter for MinAgeFilter {
     fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
         item.min_age <= self.age
     }
+    fn is_open_row_allowed(&self, _: RowId, _: UnixMillis) -> Option<bool> {
+        Some(true)
+    }
+}
+
+/// A set of rows that never changes. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct RowSet(Arc<[RowId]>);
+
+impl RowSet {
+    /// Returns whether the set has a row.
+    #[must_use]
+    #[inline]
+    pub fn contains(&self, row: RowId) -> bool {
+        self.0.binary_search(&row).is_ok()
+    }
+
+    /// Returns the rows, ascending.
+    #[must_use]
+    pub fn as_slice(&self) -> &[RowId] {
+        &self.0
+    }
+}
+
+impl FromIterator<RowId> for RowSet {
+    fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
+        let mut rows = Vec::from_iter(rows);
+        rows.sort_unstable();
+        rows.dedup();
+        Self(rows.into())
+    }
 }
 
 /// Drops the listed rows: items that the user has seen or blocked, or that the app excludes.
@@ -88,7 +137,7 @@ pub struct ExcludedRowsFilter {
     /// The reason why the rows are dropped. It serves as the filter's name.
     pub reason: &'static str,
     /// The rows.
-    pub rows: BTreeSet<RowId>,
+    pub rows: RowSet,
 }
 
 impl CandidateFilter for ExcludedRowsFilter {
@@ -96,7 +145,10 @@ impl CandidateFilter for ExcludedRowsFilter {
         self.reason
     }
     fn is_allowed(&self, row: RowId, _: &ItemMetadata) -> bool {
-        !self.rows.contains(&row)
+        !self.rows.contains(row)
+    }
+    fn is_open_row_allowed(&self, row: RowId, _: UnixMillis) -> Option<bool> {
+        Some(!self.rows.contains(row))
     }
 }
 
@@ -114,8 +166,12 @@ pub(super) fn combine_filters(
         if let Some((_, is_allowed)) = kept.and_then(Cell::get).filter(|(own, _)| *own == row) {
             return is_allowed;
         }
-        let passes = |item| filters.iter().all(|filter| filter.is_allowed(row, item));
-        let is_allowed = catalog.metadata(row).is_some_and(passes);
+        let (open_since, item) = (catalog.open_since(row), LazyCell::new(|| catalog.metadata(row)));
+        let is_allowed = (open_since.is_some() || item.is_some())
+            && filters.iter().all(|filter| {
+                let verdict = open_since.and_then(|since| filter.is_open_row_allowed(row, since));
+                verdict.unwrap_or_else(|| item.is_some_and(|item| filter.is_allowed(row, item)))
+            });
         kept.inspect(|kept| kept.set(Some((row, is_allowed))));
         is_allowed
     }
@@ -140,7 +196,8 @@ mod tests {
     #[test]
     fn two_rows_that_share_a_place_keep_their_own_verdicts() {
         let catalog = SameItem(ItemMetadata::new("a".parse().unwrap()));
-        let filters = [Box::new(ExcludedRowsFilter { reason: "blocked", rows: [7].into() }) as _];
+        let filters =
+            [Box::new(ExcludedRowsFilter { reason: "blocked", rows: RowSet::from_iter([7]) }) as _];
         let other = 7 + KEPT_VERDICTS as RowId;
         let verdicts = [other, 7, 7, other, other].map(combine_filters(&filters, &catalog));
         assert_eq!(verdicts, [true, false, false, true, true]);

@@ -69,12 +69,25 @@ impl ItemMetadata {
             is_sensitive: false,
         }
     }
+
+    /// Returns the time of publication, if the item is open: available, and without a limit of age, place or expiry.
+    #[must_use]
+    pub fn open_since(&self) -> Option<UnixMillis> {
+        let has_limit = self.min_age > 0 || self.expires.is_some() || !self.barred_in.is_empty();
+        (self.available && !has_limit).then_some(self.published.unwrap_or(UnixMillis(i64::MIN)))
+    }
 }
 
 /// The catalog, as ranking reads it.
 pub trait ItemLookup {
     /// Returns the attributes of a row, or `None` if the item was deleted.
     fn metadata(&self, row: RowId) -> Option<&ItemMetadata>;
+
+    /// Returns [`ItemMetadata::open_since`] of a row. A catalog keeps that in a column, which stays in the processor's
+    /// cache while the attributes don't.
+    fn open_since(&self, row: RowId) -> Option<UnixMillis> {
+        self.metadata(row)?.open_since()
+    }
 
     /// Returns an upper bound of the number of rows from a place, including its parts.
     fn origin_rows_max(&self, _place: &str) -> usize {

@@ -28,12 +28,12 @@ pub use attributes::{AttributeCondition, AttributeFilter, AttributeRef, Attribut
 pub use blend::{Blend, BlendPart, Blends, Occasion};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
-pub use candidate::{Candidate, SourceScore};
+pub use candidate::{Candidate, CandidateTable, SourceScore};
 pub(crate) use constraints::is_row_from;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
 pub use exploration::{ExplorationOptions, ExploredRow};
 pub use filter::{
-    CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter,
+    CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter, RowSet,
     UnavailableFilter,
 };
 pub use item::{ItemLookup, ItemMetadata, RowId};

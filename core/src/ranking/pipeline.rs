@@ -6,9 +6,9 @@ use super::filter::combine_filters;
 use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::slate::compose_slate;
 use super::{
-    Candidate, CandidateFilter, CandidateScorer, CandidateSource, ExplorationOptions, ExploredRow,
-    ItemLookup, ObjectiveContext, PinnedRow, RankingParameter, RowFilter, RowId, SlateConstraints,
-    SourceError, SourceScore, UnmetConstraint,
+    Candidate, CandidateFilter, CandidateScorer, CandidateSource, CandidateTable,
+    ExplorationOptions, ExploredRow, ItemLookup, ObjectiveContext, PinnedRow, RankingParameter,
+    RowFilter, RowId, SlateConstraints, SourceError, SourceScore, UnmetConstraint,
 };
 use crate::policy::SignalSet;
 use crate::ranking::constraints::is_row_from;
@@ -35,7 +35,10 @@ pub struct RankingRequest {
     pub pins: Vec<PinnedRow>,
 }
 
-/// The scores of all candidates, by row.
+/// The rows that sources have brought, each with its source's score.
+type FoundRows = Vec<(RowId, SourceScore)>;
+
+/// The scores of a slate's items, by row.
 type CandidateMap = BTreeMap<RowId, Vec<SourceScore>>;
 
 /// The error of a source that failed.
@@ -102,11 +105,13 @@ pub fn rank_items(
         keep: &keep,
     };
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
-    let (candidates, failures) =
-        score_candidates(request, &context.sources, &|name| scorer.is_minor(name), &keep, catalog);
+    let (later_pins, is_minor) =
+        (list_later_pins(request, &keep), |name: &str| scorer.is_minor(name));
+    let (table, failures) =
+        score_candidates(request, &context.sources, &is_minor, (&keep, &later_pins), catalog);
     build_result(
         &context,
-        candidates,
+        (&table, &later_pins),
         RankingResult { queried_sources, failures, ..Default::default() },
     )
 }
@@ -119,7 +124,10 @@ pub fn collect_scores(
     catalog: &dyn ItemLookup,
 ) -> Vec<Candidate> {
     let keep = combine_filters(filters, catalog);
-    score_candidates(request, &select_granted(request, sources), &|_| false, &keep, catalog).0
+    let sources = select_granted(request, sources);
+    let (table, _) = score_candidates(request, &sources, &|_| false, (&keep, &[]), catalog);
+    let to_candidate = |&row| Candidate { row, source_scores: table.list_scores(row).collect() };
+    table.rows().iter().map(to_candidate).collect()
 }
 
 fn select_granted<'a>(
@@ -130,25 +138,22 @@ fn select_granted<'a>(
     all.filter(|source| source.required_signals().is_subset(request.granted_signals)).collect()
 }
 
-/// Returns the scored candidates in the order of their rows, and the errors of the sources that could not answer.
+/// Returns the scored candidates without the pins of later pages, and the errors of the sources that could not answer.
 fn score_candidates(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
     is_minor: &dyn Fn(&str) -> bool,
-    keep: &dyn Fn(RowId) -> bool,
+    (keep, later_pins): (&dyn Fn(RowId) -> bool, &[RowId]),
     catalog: &dyn ItemLookup,
-) -> (Vec<Candidate>, Vec<SourceFailure>) {
+) -> (CandidateTable, Vec<SourceFailure>) {
     let choosing: Vec<_> =
         sources.iter().copied().filter(|source| !source.only_reorders()).collect();
     let wanted = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
-    let mut candidates = CandidateMap::new();
+    let mut candidates = FoundRows::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
     let failures = collect_candidates(&choosing, (wanted, is_minor), keep, None, &mut candidates);
     backfill_origin(request, &choosing, catalog, keep, &mut candidates);
-    let complete = |(row, mut source_scores)| {
-        score_with_all_sources(&choosing, row, &mut source_scores);
-        Candidate { row, source_scores }
-    };
-    (candidates.into_iter().map(complete).collect(), failures)
+    candidates.retain(|(row, _)| !later_pins.contains(row));
+    (CandidateTable::new(&candidates, &choosing), failures)
 }
 
 /// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
@@ -157,7 +162,7 @@ fn collect_candidates(
     (most, is_minor): (usize, &dyn Fn(&str) -> bool),
     keep: &dyn Fn(RowId) -> bool,
     mut passing_rows: Option<BTreeSet<RowId>>,
-    candidates: &mut CandidateMap,
+    candidates: &mut FoundRows,
 ) -> Vec<SourceFailure> {
     let mut failures = Vec::new();
     for source in sources {
@@ -165,24 +170,19 @@ fn collect_candidates(
         let kept = if is_minor(source.name()) { most / OVERSAMPLE + 1 } else { most };
         let wanted = if source.searches_all_rows() { most } else { kept };
         let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
-        let found = match source.find_candidates(wanted, &filter) {
-            // The check is repeated here, so a source that ignores the filter can't bypass it.
-            Ok(found) => found.into_iter().filter(|(row, _)| keep(*row)).collect::<Vec<_>>(),
+        let mut found = match source.find_candidates(wanted, &filter) {
+            Ok(found) => found,
             Err(failure) => {
                 failures.push(failure);
                 continue;
             }
         };
+        // The check is repeated here, so a source that ignores the filter can't bypass it.
+        found.retain(|(row, _)| keep(*row));
         if source.searches_all_rows() && found.len() < wanted {
             passing_rows = Some(found.iter().map(|(row, _)| *row).collect());
         }
-        for (row, score) in found.into_iter().take(kept) {
-            let scores = candidates.entry(row).or_insert_with(|| Vec::with_capacity(sources.len()));
-            // A source that is asked twice can return a row twice.
-            if scores.iter().all(|other| other.source != score.source) {
-                scores.push(score);
-            }
-        }
+        candidates.extend(found.into_iter().take(kept));
     }
     failures
 }
@@ -194,12 +194,13 @@ fn backfill_origin(
     sources: &[&dyn CandidateSource],
     catalog: &dyn ItemLookup,
     keep: &dyn Fn(RowId) -> bool,
-    candidates: &mut CandidateMap,
+    candidates: &mut FoundRows,
 ) {
     for (place, share) in &request.constraints.origin_quotas.0 {
         let wanted = share.ceil_count(request.limit);
         let local = |row: RowId| is_row_from(catalog, row, place);
-        let there = candidates.keys().filter(|row| local(**row)).count();
+        let rows = candidates.iter().map(|(row, _)| *row);
+        let there = BTreeSet::from_iter(rows.filter(|row| local(*row))).len();
         // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
         if there < wanted.min(catalog.origin_rows_max(place)) {
             let _ = collect_candidates(
@@ -219,10 +220,14 @@ fn select_shortlist(
     catalog: &dyn ItemLookup,
     mut scored: Vec<(RowId, f32)>,
 ) -> Vec<(RowId, f32)> {
-    scored.sort_unstable_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
+    let compare = |a: &(RowId, f32), b: &(RowId, f32)| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0));
     let most = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
-    if request.constraints.origin_quotas.0.is_empty() {
+    if request.constraints.origin_quotas.0.is_empty() && scored.len() > most {
+        scored.select_nth_unstable_by(most, compare);
         scored.truncate(most);
+    }
+    scored.sort_unstable_by(compare);
+    if scored.len() <= most {
         return scored;
     }
     let mut listed: BTreeSet<RowId> = scored.iter().take(most).map(|(row, _)| *row).collect();
@@ -260,29 +265,23 @@ struct RankingContext<'a> {
 
 fn build_result(
     context: &RankingContext<'_>,
-    mut candidates: Vec<Candidate>,
+    (table, later_pins): (&CandidateTable, &[RowId]),
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
-    let later_pins = list_later_pins(request, context.keep);
-    candidates.retain(|candidate| !later_pins.contains(&candidate.row));
-    context.scorer.review_candidates(&mut candidates);
-    let scored = candidates.iter().map(|c| (c.row, context.scorer.score(c))).collect();
+    let scored = context.scorer.score_table(table);
+    let candidate_count = scored.len();
     let scored = select_shortlist(request, *catalog, scored);
     let slate =
         compose_slate(*catalog, &scored, request.limit, &request.constraints, &request.objectives);
     let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
-    let mut chosen = rows.clone();
-    chosen.sort_unstable();
-    let candidate_count = candidates.len();
-    let shown = candidates.into_iter().filter(|found| chosen.binary_search(&found.row).is_ok());
     let mut candidates: CandidateMap =
-        shown.map(|shown| (shown.row, shown.source_scores)).collect();
+        rows.iter().map(|row| (*row, table.list_scores(*row).collect())).collect();
     result.has_more = candidate_count > rows.len();
     result.failures.extend(context.order_slate(&mut rows, &mut candidates));
     let mut pinned = place_pins(request, *catalog, context.keep, &mut rows);
-    pinned.extend(append_later_pins(&later_pins, request.limit, &mut rows));
-    result.has_more |= candidates.keys().chain(&later_pins).any(|row| !rows.contains(row));
+    pinned.extend(append_later_pins(later_pins, request.limit, &mut rows));
+    result.has_more |= candidates.keys().chain(later_pins).any(|row| !rows.contains(row));
     if pinned.is_empty() && later_pins.is_empty() {
         result.explored_rows = request.exploration.explore_slate(
             *catalog,
@@ -323,14 +322,21 @@ impl RankingContext<'_> {
         }
         let chosen = BTreeSet::from_iter(rows.iter().copied());
         let before = self.rank_rows(scores);
-        let is_chosen = |row| chosen.contains(&row);
+        let (is_chosen, mut found) = (|row| chosen.contains(&row), FoundRows::new());
         let failures = collect_candidates(
             &ordering,
             (rows.len(), &|_| false),
             &is_chosen,
             Some(chosen.clone()),
-            scores,
+            &mut found,
         );
+        for (row, score) in found {
+            let own = scores.entry(row).or_default();
+            // An item and its SKU can both be popular.
+            if own.iter().all(|other| other.source != score.source) {
+                own.push(score);
+            }
+        }
         let after = self.rank_rows(scores);
         let rank = |ranks: &BTreeMap<RowId, i64>, row| ranks.get(&row).copied().unwrap_or_default();
         let mut moved: Vec<_> = (0..)
@@ -390,13 +396,13 @@ fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<
     parameters
 }
 
-/// Adds the item that explains the score, if the score names none. This happens only for shown items, to save work.
+/// Adds the item that explains the score. This happens only for shown items, to save work.
 fn add_explanation_item(
     sources: &[&dyn CandidateSource],
     row: RowId,
     source_score: SourceScore,
 ) -> SourceScore {
     let source = sources.iter().find(|source| source.name() == source_score.source);
-    let explanation_item = source_score.explanation_item.or_else(|| source?.explanation_item(row));
+    let explanation_item = source.and_then(|source| source.explanation_item(row));
     SourceScore { explanation_item, ..source_score }
 }

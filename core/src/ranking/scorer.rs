@@ -1,6 +1,6 @@
 //! The scorer: it combines the scores of all sources into one.
 
-use super::{Candidate, RowId, SourceScore};
+use super::{Candidate, CandidateTable, RowId, SourceScore};
 
 /// The weight of a source or objective, with its description for users.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -23,8 +23,9 @@ pub trait CandidateScorer {
         candidate.source_scores.iter().map(|score| self.contribution(candidate.row, score)).sum()
     }
 
-    /// Sees all candidates before any is scored, and drops those that the slate may not have.
-    fn review_candidates(&self, _candidates: &mut Vec<Candidate>) {}
+    /// Returns the candidates that the slate may have, each with exactly its [`CandidateScorer::score`]. It is called
+    /// first.
+    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)>;
 
     /// Returns whether a source weighs too little to lift many items into a slate. It then brings fewer candidates.
     fn is_minor(&self, _source: &str) -> bool {
@@ -47,12 +48,20 @@ impl LinearScorer {
     pub fn new(weights: Vec<RankingParameter>) -> Self {
         Self { weights }
     }
+
+    fn weigh_source(&self, source: &str) -> f32 {
+        self.weights.iter().find(|known| known.source == source).map_or(0.0, |known| known.weight)
+    }
 }
 
 impl CandidateScorer for LinearScorer {
     fn contribution(&self, _: RowId, source_score: &SourceScore) -> f32 {
-        let weight = self.weights.iter().find(|w| w.source == source_score.source);
-        weight.map_or(0.0, |w| w.weight * source_score.score)
+        self.weigh_source(source_score.source) * source_score.score
+    }
+
+    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)> {
+        let sums = table.sum_scores(|source| self.weigh_source(source));
+        table.rows().iter().copied().zip(sums).collect()
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {

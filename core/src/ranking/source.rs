@@ -100,7 +100,7 @@ pub trait CandidateSource {
         None
     }
 
-    /// Returns the item that explains the source's score of a shown row. It is called only if the score names none.
+    /// Returns the item that explains the source's score of a shown row.
     fn explanation_item(&self, _row: RowId) -> Option<RowId> {
         None
     }

@@ -186,6 +186,8 @@ fn check(filter: &dyn CandidateFilter, change: impl FnOnce(&mut ItemMetadata), k
     let mut metadata = item(7);
     change(&mut metadata);
     assert_eq!(filter.is_allowed(7, &metadata), kept, "{}: {metadata:?}", filter.name());
+    let short_verdict = metadata.open_since().and_then(|at| filter.is_open_row_allowed(7, at));
+    assert_ne!(short_verdict, Some(!kept), "{}: {metadata:?}", filter.name());
 }
 
 #[test]
@@ -199,8 +201,8 @@ fn filters_drop_what_they_name() {
     let age = MinAgeFilter { age: 13 };
     check(&age, |item| item.min_age = 13, true);
     check(&age, |item| item.min_age = 14, false);
-    check(&ExcludedRowsFilter { reason: "seen", rows: [7].into() }, |_| {}, false);
-    check(&ExcludedRowsFilter { reason: "seen", rows: [8].into() }, |_| {}, true);
+    check(&ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([7]) }, |_| {}, false);
+    check(&ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([8]) }, |_| {}, true);
 }
 
 #[test]
@@ -260,7 +262,7 @@ fn a_source_that_forgets_the_filters_does_not_get_past_them() {
     let careless = Given::new("a", &[], &[(0, 0.9), (1, 0.8), (2, 0.7), (99, 1.0)]);
     let filters: Vec<Box<dyn CandidateFilter>> = vec![
         Box::new(UnavailableFilter),
-        Box::new(ExcludedRowsFilter { reason: "seen", rows: [2].into() }),
+        Box::new(ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([2]) }),
     ];
     let ranking = ranked(&rules(&[], 10), &[&careless], &filters, &catalog);
     assert_eq!(rows(&ranking), [0], "hidden, seen and deleted rows are gone");

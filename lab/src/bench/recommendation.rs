@@ -350,8 +350,9 @@ impl SlateRequest {
             now: UnixMillis(1),
             location: &self.location,
             age_min: 18,
-            history: &user.history,
-            popular: &[],
+            // Each slate is the user's first, so nothing is kept for it.
+            history: &user.history.clone().into(),
+            popular: &Default::default(),
             objectives: SlateObjectives::default(),
             exploration_share_max: Ratio::ZERO,
             rng: CounterRng::new(SEED),

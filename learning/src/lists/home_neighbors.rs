@@ -30,12 +30,33 @@ impl HomeNeighbors {
         users_min: u32,
         shown: impl Fn(u32) -> bool,
     ) -> NeighborScores {
+        self.mix_sums(weights, &self.sum_lists(weights, taken, users_min), shown)
+    }
+
+    /// Returns the first step of [`Self::score_taken_together`], which no filter changes: the sums of each list that has
+    /// a weight, with that weight.
+    pub fn sum_lists(
+        &self,
+        weights: ScoreWeights,
+        taken: impl IntoIterator<Item = (u32, f32)> + Clone,
+        users_min: u32,
+    ) -> Vec<(NeighborScores, f32)> {
         let parts = [(&self.together, weights.co_occurrence), (&self.filter, weights.filter)];
-        let parts = parts.into_iter().filter(|(_, weight)| *weight > 0.0);
+        let sum =
+            |(lists, weight)| (NeighborScores::sum_lists(lists, taken.clone(), users_min), weight);
+        parts.into_iter().filter(|(_, weight)| *weight > 0.0).map(sum).collect()
+    }
+
+    /// Returns its second step.
+    pub fn mix_sums(
+        &self,
+        weights: ScoreWeights,
+        parts: &[(NeighborScores, f32)],
+        shown: impl Fn(u32) -> bool,
+    ) -> NeighborScores {
         let mut mix = NeighborScores::new(self.filter.item_count().max(self.together.item_count()));
-        for (lists, weight) in parts {
-            let part = NeighborScores::from_history(lists, taken.clone(), users_min, &shown);
-            mix.add_scores(&part, weight / weights.taken_together());
+        for (sums, weight) in parts {
+            mix.add_sums(sums, weight / weights.taken_together() / sums.find_unit(&shown));
         }
         mix
     }

@@ -2,7 +2,7 @@
 //!
 //! "Now" is the time of the domain's newest event. So a history that is imported or replayed has trends too.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::LimitKind;
@@ -59,7 +59,8 @@ pub struct DailyCount {
 pub struct ItemTrends {
     /// The trends, the highest rate first.
     trends: Vec<ItemTrend>,
-    places: HashMap<u32, usize>,
+    /// The place of each item in `trends`. An item without a trend has one beyond the end.
+    places: Vec<u32>,
     /// The new items, the newest first.
     new_items: Vec<(u32, f32)>,
 }
@@ -69,7 +70,11 @@ impl ItemTrends {
     #[must_use]
     pub fn new(mut trends: Vec<ItemTrend>) -> Self {
         trends.sort_by(|a, b| b.rate.total_cmp(&a.rate));
-        let places = trends.iter().map(|trend| trend.item).zip(0..).collect();
+        let item_count = trends.iter().map(|trend| trend.item as usize + 1).max();
+        let mut places = vec![u32::MAX; item_count.unwrap_or_default()];
+        for (place, trend) in (0..).zip(&trends) {
+            places.get_mut(trend.item as usize).into_iter().for_each(|own| *own = place);
+        }
         let new = trends.iter().filter(|trend| trend.novelty > 0.0);
         let mut new_items: Vec<_> = new.map(|trend| (trend.item, trend.novelty)).collect();
         new_items.sort_by(|a, b| b.1.total_cmp(&a.1));
@@ -84,8 +89,9 @@ impl ItemTrends {
 
     /// Returns the trend of an item, if it has one.
     #[must_use]
+    #[inline]
     pub fn find(&self, item: u32) -> Option<&ItemTrend> {
-        self.trends.get(*self.places.get(&item)?)
+        self.trends.get(*self.places.get(item as usize)? as usize)
     }
 
     /// Returns the items that at least `users_min` users took lately, best first. The best one scores 1.

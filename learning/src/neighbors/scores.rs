@@ -3,11 +3,17 @@
 use crate::ItemNeighbors;
 use crate::math::select::select_shown;
 
+/// The slots of a table at first, and the factor by which it grows once half of them are taken.
+const SLOTS_MIN: usize = 1024;
+const GROWTH_FACTOR: usize = 4;
+
 /// The scores of one user. They are personal data, so there is no `Debug`.
 #[derive(Clone, PartialEq)]
 pub struct NeighborScores {
-    /// The position of each item in `entries`, from 1. An item without an entry has 0.
-    places: Vec<u32>,
+    /// The positions in `entries`, from 1; an empty slot has 0. In a small catalog each item has its own slot. In a large
+    /// one the slots are a hash table, so a request's cost does not grow with the catalog.
+    slots: Vec<u32>,
+    item_count: usize,
     entries: Vec<ScoreEntry>,
     /// The sum that scores 1.
     unit: f32,
@@ -23,8 +29,51 @@ struct ScoreEntry {
 }
 
 impl NeighborScores {
-    pub(crate) fn new(items: usize) -> Self {
-        Self { places: vec![0; items], entries: Vec::new(), unit: 1.0 }
+    pub(crate) fn new(item_count: usize) -> Self {
+        let entries = Vec::with_capacity(SLOTS_MIN / 2);
+        let mut scores = Self { slots: Vec::new(), item_count, entries, unit: 1.0 };
+        scores.resize_slots(SLOTS_MIN);
+        scores
+    }
+
+    #[cold]
+    fn resize_slots(&mut self, wanted: usize) {
+        let is_small = self.item_count <= wanted * GROWTH_FACTOR;
+        self.slots = vec![0; if is_small { self.item_count } else { wanted }];
+        for (place, entry) in (1..).zip(&self.entries) {
+            let slot = self.find_slot(entry.item);
+            self.slots.get_mut(slot).into_iter().for_each(|slot| *slot = place);
+        }
+    }
+
+    #[inline]
+    fn is_hashed(&self) -> bool {
+        self.slots.len() < self.item_count
+    }
+
+    /// Returns the slot that has an item, or would get it.
+    #[inline]
+    fn find_slot(&self, item: u32) -> usize {
+        if !self.is_hashed() {
+            return item as usize;
+        }
+        let hash = u64::from(item.wrapping_mul(0x9e37_79b9));
+        let mut slot = ((hash * self.slots.len() as u64) >> 32) as usize;
+        while self.entry_in(slot).is_some_and(|entry| entry.item != item) {
+            slot = (slot + 1) & (self.slots.len() - 1);
+        }
+        slot
+    }
+
+    #[inline]
+    fn entry_in(&self, slot: usize) -> Option<&ScoreEntry> {
+        self.entries.get((*self.slots.get(slot)? as usize).wrapping_sub(1))
+    }
+
+    /// Returns the bytes on the heap.
+    #[must_use]
+    pub fn count_bytes(&self) -> usize {
+        size_of_val(&*self.slots) + self.entries.capacity() * size_of::<ScoreEntry>()
     }
 
     /// Adds up the lists of a weighted history, as far as `users_min` users stand behind an entry. The best item that
@@ -36,6 +85,16 @@ impl NeighborScores {
         users_min: u32,
         shown: impl Fn(u32) -> bool,
     ) -> Self {
+        Self::sum_lists(neighbors, taken, users_min).scaled_to_best(shown)
+    }
+
+    /// Does the same without scaling. So the sums serve any filter, each with [its own unit](Self::find_unit).
+    #[must_use]
+    pub fn sum_lists(
+        neighbors: &ItemNeighbors,
+        taken: impl IntoIterator<Item = (u32, f32)>,
+        users_min: u32,
+    ) -> Self {
         let mut scores = Self::new(neighbors.item_count());
         // The history fixes the order of additions, so every node computes the same bits.
         for (by, weight) in taken {
@@ -43,17 +102,22 @@ impl NeighborScores {
                 scores.add_share(item, weight * nearness, by);
             }
         }
-        scores.scaled_to_best(shown)
+        scores
     }
 
     /// Lets the best item that `shown` accepts score 1.
     pub(crate) fn scaled_to_best(self, shown: impl Fn(u32) -> bool) -> Self {
+        Self { unit: self.find_unit(shown), ..self }
+    }
+
+    /// Returns the sum of the best item that `shown` accepts. Without one it is infinite.
+    pub fn find_unit(&self, shown: impl Fn(u32) -> bool) -> f32 {
         let is_best = |best: f32, entry: &ScoreEntry| entry.sum > best && shown(entry.item);
         let best = self
             .entries
             .iter()
             .fold(0.0, |best, entry| if is_best(best, entry) { entry.sum } else { best });
-        Self { unit: if best > 0.0 { best } else { f32::INFINITY }, ..self }
+        if best > 0.0 { best } else { f32::INFINITY }
     }
 
     #[inline]
@@ -61,9 +125,8 @@ impl NeighborScores {
         self.add_entry(ScoreEntry { item, sum: share, share_max: share, explanation_item: by });
     }
 
-    /// Adds other scores with a weight.
-    pub(crate) fn add_scores(&mut self, other: &Self, weight: f32) {
-        let factor = weight / other.unit;
+    /// Adds other sums with a factor.
+    pub(crate) fn add_sums(&mut self, other: &Self, factor: f32) {
         for entry in other.entries.iter().filter(|entry| entry.sum > 0.0) {
             let (sum, share_max) = (entry.sum * factor, entry.share_max * factor);
             self.add_entry(ScoreEntry { sum, share_max, ..*entry });
@@ -72,10 +135,14 @@ impl NeighborScores {
 
     #[inline]
     fn add_entry(&mut self, new: ScoreEntry) {
-        let Some(place) = self.places.get_mut(new.item as usize) else { return };
+        let slot = self.find_slot(new.item);
+        let Some(place) = self.slots.get_mut(slot) else { return };
         let Some(entry) = self.entries.get_mut((*place as usize).wrapping_sub(1)) else {
             self.entries.push(new);
             *place = self.entries.len() as u32;
+            if self.is_hashed() && 2 * self.entries.len() > self.slots.len() {
+                self.resize_slots(GROWTH_FACTOR * self.slots.len());
+            }
             return;
         };
         entry.sum += new.sum;
@@ -86,6 +153,7 @@ impl NeighborScores {
 
     /// Returns the score of an item. It is 0 to 1 for an item that may be shown.
     #[must_use]
+    #[inline]
     pub fn score(&self, item: u32) -> f32 {
         self.find_entry(item).map_or(0.0, |entry| entry.sum / self.unit)
     }
@@ -108,8 +176,27 @@ impl NeighborScores {
         scores.filter(|(_, score)| *score > 0.0)
     }
 
+    #[inline]
     fn find_entry(&self, item: u32) -> Option<&ScoreEntry> {
-        let place = *self.places.get(item as usize)? as usize;
-        self.entries.get(place.wrapping_sub(1)).filter(|entry| entry.sum > 0.0)
+        self.entry_in(self.find_slot(item)).filter(|entry| entry.sum > 0.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_size_of_the_catalog_changes_no_sum_and_a_large_one_takes_no_more_room() {
+        let [small, growing, large] = [4000, 60_000, 10_000_000].map(|item_count| {
+            let mut scores = NeighborScores::new(item_count);
+            (0..9000).for_each(|by| scores.add_share(by * 7 % 4000, (by % 11) as f32, by));
+            scores
+        });
+        let read = |scores: &NeighborScores| {
+            Vec::from_iter((0..4100).map(|it| (scores.score(it), scores.explanation_item(it))))
+        };
+        assert!(read(&small) == read(&growing) && read(&small) == read(&large));
+        assert!(large.count_bytes() < 200_000 && !growing.is_hashed());
     }
 }

@@ -3,6 +3,8 @@
 //! An item is compared with the whole history and with the nearest recent item. A user of several tastes is near the
 //! middle of none.
 
+use std::borrow::Cow;
+
 use bailiwick_core::math::{NORM_MIN, add_scaled, dot, normalize_vector};
 use bailiwick_core::simd::{SimdKernel, dispatch};
 
@@ -17,6 +19,12 @@ const RECENT_ITEMS_MAX: usize = 50;
 #[derive(Clone)]
 pub struct SimilarityScorer<'a> {
     model: &'a EmbeddingModel,
+    pooled: Cow<'a, PooledHistory>,
+}
+
+/// The vectors of one user's history in a model.
+#[derive(Clone)]
+pub struct PooledHistory {
     /// Weight of the spectral part.
     spectral: f32,
     /// The user's unit vector in the contrastive part, then the scaled and weighted one in the spectral part.
@@ -24,6 +32,15 @@ pub struct SimilarityScorer<'a> {
     /// The divisors of the pooled sums in both parts.
     lengths: [f32; 2],
     recent_items: RecentItems,
+}
+
+impl PooledHistory {
+    /// Returns the bytes on the heap.
+    #[must_use]
+    pub fn count_bytes(&self) -> usize {
+        let RecentItems { items, directions } = &self.recent_items;
+        size_of::<f32>() * (self.query_vector.capacity() + items.capacity() + directions.capacity())
+    }
 }
 
 /// Unit vectors of the newest history items, one after the other.
@@ -62,24 +79,32 @@ impl<'a> SimilarityScorer<'a> {
         };
         second.iter_mut().for_each(|value| *value *= spectral / unit);
         lengths[1] *= unit;
-        Some(Self {
-            model,
-            spectral,
-            query_vector,
-            lengths,
-            recent_items: RecentItems::from_history(model, taken),
-        })
+        let recent_items = RecentItems::from_history(model, taken);
+        let pooled = Cow::Owned(PooledHistory { spectral, query_vector, lengths, recent_items });
+        Some(Self { model, pooled })
+    }
+
+    /// Returns the user's vectors, to keep them.
+    #[must_use]
+    pub fn into_pooled(self) -> PooledHistory {
+        self.pooled.into_owned()
+    }
+
+    /// Creates a scorer from vectors that were pooled in this model.
+    #[must_use]
+    pub fn from_pooled(model: &'a EmbeddingModel, pooled: &'a PooledHistory) -> Self {
+        Self { model, pooled: Cow::Borrowed(pooled) }
     }
 
     /// The user's vector. Its inner product with a target vector is the similarity to the whole history.
     pub(crate) fn query_vector(&self) -> &[f32] {
-        &self.query_vector
+        &self.pooled.query_vector
     }
 
     /// The query for an index of greatest inner products, over [`EmbeddingModel::indexed_dimensions`].
     #[must_use]
     pub fn index_query(&self) -> &[f32] {
-        self.query_vector.get(..self.model.indexed_dimensions()).unwrap_or_default()
+        self.pooled.query_vector.get(..self.model.indexed_dimensions()).unwrap_or_default()
     }
 
     fn target_vector(&self, item: u32) -> &'a [f32] {
@@ -94,13 +119,13 @@ impl<'a> SimilarityScorer<'a> {
     /// part. Unknown items and items that point away get 0.
     #[must_use]
     pub fn pooled_similarity(&self, item: u32) -> f32 {
-        dot(self.target_vector(item), &self.query_vector).max(0.0)
+        dot(self.target_vector(item), self.query_vector()).max(0.0)
     }
 
     /// Factor that turns [`SimilarityScorer::pooled_similarity`] into a score without the nearest history item. The
     /// result is never more than [`SimilarityScorer::score`].
     pub(crate) fn score_factor(&self) -> f32 {
-        1.0 / (1.0 + NEAREST_WEIGHT + self.spectral)
+        1.0 / (1.0 + NEAREST_WEIGHT + self.pooled.spectral)
     }
 
     /// The score of an item, from 0 to about 1. It joins the similarities to the whole history and to the nearest recent
@@ -114,7 +139,7 @@ impl<'a> SimilarityScorer<'a> {
     /// The cosine of an item with the nearest recent item, 0 to 1.
     pub(crate) fn nearest_similarity(&self, item: u32) -> f32 {
         let (target, _) = self.split_parts(self.target_vector(item));
-        self.recent_items.find_nearest(target).map_or(0.0, |(_, cosine)| cosine)
+        self.pooled.recent_items.find_nearest(target).map_or(0.0, |(_, cosine)| cosine)
     }
 
     /// The item of a weighted history that adds most to an item's score. `None` if no item adds to it.
@@ -125,13 +150,13 @@ impl<'a> SimilarityScorer<'a> {
         taken: impl IntoIterator<Item = (u32, f32)>,
     ) -> Option<u32> {
         let target = self.split_parts(self.model.target_vectors().row(item as usize)?);
-        let nearest = self.recent_items.find_nearest(target.0);
+        let nearest = self.pooled.recent_items.find_nearest(target.0);
         let alone =
             |other| nearest.filter(|(by, _)| *by == other).map_or(0.0, |(_, cosine)| cosine);
         let share = |(other, weight): (u32, f32)| {
             let vector = self.split_parts(self.model.history_vectors().row(other as usize)?);
-            let [first, second] = self.lengths;
-            let spectral = self.spectral * dot(vector.1, target.1) / second;
+            let [first, second] = self.pooled.lengths;
+            let spectral = self.pooled.spectral * dot(vector.1, target.1) / second;
             let together = weight * (dot(vector.0, target.0) / first + spectral);
             Some((other, together + NEAREST_WEIGHT * alone(other)))
                 .filter(|(_, share)| *share > 0.0)

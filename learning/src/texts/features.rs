@@ -47,6 +47,10 @@ impl TextFeature {
         self.0
     }
 
+    pub(super) fn highest_byte(self) -> usize {
+        (self.0 >> 56) as usize
+    }
+
     pub(super) fn is_of(self, kind: FeatureKind) -> bool {
         self.0 & 15 == kind as u64
     }

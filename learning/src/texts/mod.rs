@@ -7,30 +7,26 @@
 mod features;
 mod kinds;
 mod query;
+mod scores;
 
 pub use kinds::ItemKinds;
+pub use scores::{TextScores, TextSums};
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use bailiwick_core::ranking::ItemMetadata;
 
 use self::features::{ItemFeatures, TextFeature};
-use crate::math::select::{select_best, select_shown};
-use crate::neighbors::scores::NeighborScores;
 
 /// A feature of more items is common. It adds to scores, but its items are not gone through.
 const FEATURE_ITEMS_MAX: usize = 500;
-/// The most items of common features that are looked at, if rare features bring too few.
-const COMMON_ITEMS_MAX: usize = 2000;
-/// The most items of a history that are read, newest first.
-const HISTORY_ITEMS_MAX: usize = 100;
-/// The least similarity that scores 1. Items that share only what nearly all items have stay far below it.
-const SIMILARITY_MIN: f32 = 0.3;
 
 /// An inverted index of the texts of numbered items.
 #[derive(Debug, Clone, Default)]
 pub struct TextIndex {
     items: Vec<ItemFeatures>,
+    /// The items' scales again. A search reads thousands of them, and the features of few.
+    scales: Vec<f32>,
     /// The items of each feature, ascending.
     items_by_feature: HashMap<TextFeature, Vec<u32>>,
     /// The number of items with a feature.
@@ -55,6 +51,8 @@ impl TextIndex {
     pub fn set_item(&mut self, item: u32, metadata: Option<&ItemMetadata>) {
         let new = metadata.map(ItemFeatures::from_metadata).unwrap_or_default();
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
+        self.scales.resize(self.items.len(), 0.0);
+        self.scales.get_mut(item as usize).into_iter().for_each(|scale| *scale = new.scale);
         let Some(old) = self.items.get_mut(item as usize) else { return };
         for feature in old.features.iter().filter(|feature| !new.has(**feature)) {
             let Some(items) = self.items_by_feature.get_mut(feature) else { continue };
@@ -90,131 +88,6 @@ impl TextIndex {
     fn rarity(&self, feature: TextFeature) -> f32 {
         let items = self.items_of(feature).len();
         ((self.described_count.max(items) + 1) as f32 / items as f32).ln().max(f32::EPSILON)
-    }
-
-    /// Scores items by a weighted history, newest first. It finds the `wanted` best items that `shown` accepts. The best
-    /// one scores 1, unless it has little in common.
-    #[must_use]
-    pub fn score_history(
-        &self,
-        taken: impl IntoIterator<Item = (u32, f32)>,
-        wanted: usize,
-        shown: impl Fn(u32) -> bool,
-    ) -> TextScores<'_> {
-        let (mut rare, mut common) = (NeighborScores::new(self.items.len()), Vec::new());
-        let taken = Vec::from_iter(taken.into_iter().take(HISTORY_ITEMS_MAX));
-        let unit_min = SIMILARITY_MIN * taken.iter().map(|(_, weight)| *weight).fold(0.0, f32::max);
-        for share in self.sum_features(&taken) {
-            match self.items_of(share.feature) {
-                items if items.len() > FEATURE_ITEMS_MAX => common.push(share),
-                items => {
-                    items.iter().for_each(|item| rare.add_share(*item, share.weight, share.by))
-                }
-            }
-        }
-        let mut scores = TextScores { index: self, rare, common, unit: 1.0, best: Vec::new() };
-        scores.best = scores.find_best(wanted, shown);
-        scores.unit = scores.best.first().map_or(f32::INFINITY, |(_, best)| best.max(unit_min));
-        scores.best.iter_mut().for_each(|(_, score)| *score /= scores.unit);
-        scores
-    }
-
-    /// Returns the features of a history, ascending, each with its weight.
-    fn sum_features(&self, taken: &[(u32, f32)]) -> Vec<FeatureShare> {
-        let mut sums: BTreeMap<TextFeature, (f32, (f32, u32))> = BTreeMap::new();
-        for &(by, weight) in taken {
-            let Some(own) = self.items.get(by as usize) else { continue };
-            let share = weight * own.scale;
-            for feature in own.list_weighted() {
-                let (sum, largest) = sums.entry(*feature).or_insert((0.0, (share, by)));
-                *sum += share;
-                if share > largest.0 {
-                    *largest = (share, by);
-                }
-            }
-        }
-        let weigh = |(feature, (sum, (_, by))): (TextFeature, (f32, (f32, u32)))| {
-            let (items, rarity) = (self.items_of(feature).len(), self.rarity(feature));
-            let weight = sum * feature.weight() * rarity * rarity;
-            (items > 1).then_some(FeatureShare { feature, weight, by })
-        };
-        sums.into_iter().filter_map(weigh).collect()
-    }
-}
-
-/// A feature of a history, with the history item that adds most to its weight.
-#[derive(Clone, Copy)]
-struct FeatureShare {
-    feature: TextFeature,
-    weight: f32,
-    by: u32,
-}
-
-/// The similarity of items to one user's history. It is personal data, so there is no `Debug`.
-pub struct TextScores<'a> {
-    index: &'a TextIndex,
-    /// The sums over the history's rare features.
-    rare: NeighborScores,
-    /// The history's common features, ascending.
-    common: Vec<FeatureShare>,
-    /// The similarity that scores 1.
-    unit: f32,
-    best: Vec<(u32, f32)>,
-}
-
-impl TextScores<'_> {
-    /// Returns the best items that may be shown, best first.
-    #[must_use]
-    pub fn top_items(&self) -> &[(u32, f32)] {
-        &self.best
-    }
-
-    /// Returns the score of an item, from 0 to 1.
-    #[must_use]
-    pub fn score(&self, item: u32) -> f32 {
-        (self.similarity(item) / self.unit).clamp(0.0, 1.0)
-    }
-
-    /// Returns the history item that has most in common with an item.
-    #[must_use]
-    pub fn explanation_item(&self, item: u32) -> Option<u32> {
-        let common = self.list_common(item).filter(|share| share.weight > 0.0);
-        let heaviest = common.max_by(|a, b| a.weight.total_cmp(&b.weight));
-        self.rare.explanation_item(item).or(heaviest.map(|share| share.by))
-    }
-
-    fn similarity(&self, item: u32) -> f32 {
-        let common: f32 = self.list_common(item).map(|share| share.weight).sum();
-        (self.rare.score(item) + common) * self.scale_of(item)
-    }
-
-    fn scale_of(&self, item: u32) -> f32 {
-        self.index.items.get(item as usize).map_or(0.0, |own| own.scale)
-    }
-
-    fn list_common(&self, item: u32) -> impl Iterator<Item = &FeatureShare> {
-        let own = self.index.items.get(item as usize).filter(|_| !self.common.is_empty());
-        own.into_iter().flat_map(|own| &own.features).filter_map(|feature| {
-            self.common.get(self.common.binary_search_by_key(feature, |share| share.feature).ok()?)
-        })
-    }
-
-    fn find_best(&self, wanted: usize, shown: impl Fn(u32) -> bool) -> Vec<(u32, f32)> {
-        let scaled = self.rare.scores().map(|(item, sum)| (item, sum * self.scale_of(item)));
-        let mut found = select_shown(scaled, wanted.saturating_mul(2), &shown);
-        if found.len() < wanted {
-            let mut common = self.common.clone();
-            common.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-            let items =
-                common.iter().flat_map(|share| self.index.items_of(share.feature).iter().rev());
-            let items = items.take(COMMON_ITEMS_MAX).filter(|item| shown(**item));
-            found.extend(items.take(wanted.saturating_mul(2)).map(|item| (*item, 0.0)));
-            found.sort_unstable_by_key(|(item, _)| *item);
-            found.dedup_by_key(|(item, _)| *item);
-        }
-        found.iter_mut().for_each(|(item, score)| *score = self.similarity(*item));
-        found.retain(|(_, score)| *score > 0.0);
-        select_best(found, wanted)
     }
 }
 

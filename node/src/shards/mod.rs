@@ -9,6 +9,7 @@
 
 mod access;
 mod holder_calls;
+mod open_users;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
+pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::{DomainSecret, UserKey};
@@ -52,6 +54,7 @@ pub struct UserShards {
     pub(crate) groups: RaftGroups,
     /// By the group's number.
     pub(crate) parts: Vec<ShardParts>,
+    pub(crate) open_users: Arc<OpenUsers>,
 }
 
 impl UserShards {
@@ -96,6 +99,12 @@ impl UserShards {
     pub(crate) fn find(&self, group: &GroupId) -> Option<UserShard> {
         let number = self.parts.iter().position(|parts| parts.cipher.group() == group)?;
         Some(self.shard_at(number, None))
+    }
+
+    /// Returns the bytes of the users whose rows this node keeps open.
+    #[must_use]
+    pub fn count_open_bytes(&self) -> usize {
+        self.open_users.count_bytes()
     }
 
     /// Returns all shards.

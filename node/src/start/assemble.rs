@@ -407,7 +407,12 @@ impl StartContext<'_> {
             ShardParts { cipher, builder, popularity, holders: holders.into() }
         };
         let parts = derived.users.iter().cloned().map(build_parts).collect();
-        UserShards { secret, groups: groups.clone(), parts }
+        UserShards {
+            secret,
+            groups: groups.clone(),
+            parts,
+            open_users: Arc::clone(&derived.open_users),
+        }
     }
 
     fn build_context(

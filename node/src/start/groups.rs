@@ -98,6 +98,7 @@ pub(super) struct DerivedViews {
     pub(super) refusals: Arc<RefusalCounters>,
     pub(super) gate: Arc<MessageGate>,
     pub(super) users: Vec<(Arc<RowCipher>, Arc<ItemPopularity>)>,
+    pub(super) open_users: Arc<crate::shards::OpenUsers>,
 }
 
 impl StartContext<'_> {
@@ -173,6 +174,7 @@ impl StartContext<'_> {
             clock,
         );
         Ok(DerivedViews {
+            open_users: Arc::default(),
             control,
             refusals,
             gate: Arc::new(gate),

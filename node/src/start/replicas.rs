@@ -9,7 +9,7 @@ use bailiwick_node_cluster::control::check_command_version;
 use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
 use bailiwick_node_cluster::replication::{ClockMonitor, ProposalCheck, RaftGroup, RaftGroups};
 use bailiwick_node_users as users;
-use bailiwick_node_users::{ItemPopularity, RowCipher, UsersMachine};
+use bailiwick_node_users::{ItemPopularity, RowCipher, UserCache as _, UsersMachine};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::GroupStay;
 use bailiwick_raft::adapter::config;
@@ -65,9 +65,11 @@ impl ReplicaHost {
         self: &Arc<Self>,
         id: GroupId,
     ) -> Result<OpenedGroup, StartError> {
-        let DerivedViews { control, catalog, refusals, .. } = self.derived.clone();
+        let DerivedViews { control, catalog, refusals, open_users, .. } = self.derived.clone();
         let machine = match self.find_users_views(&id) {
-            Some((cipher, popularity)) => Arc::new(UsersMachine::new(cipher, popularity)),
+            Some((cipher, popularity)) => {
+                Arc::new(UsersMachine::new(cipher, popularity).with_cache(open_users))
+            }
             None => WideViews { control, catalog, refusals }.build_machine(&id),
         };
         let Environment { log_version, offload, .. } = self.environment;
@@ -162,6 +164,7 @@ impl ReplicaHost {
     /// Deletes what an ended stay has left. A start does it again, since a kill may have cut it short.
     pub(super) async fn delete_files(self: &Arc<Self>, id: &GroupId) -> Result<(), StartError> {
         self.find_users_views(id).inspect(|(_, popularity)| popularity.clear());
+        self.derived.open_users.forget_all();
         let check = build_membership_check(id.clone(), self.environment.log_version);
         GroupLog::new(self.log.clone(), id.clone(), check).remove_group().await?;
         let id = id.clone();

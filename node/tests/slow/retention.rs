@@ -12,6 +12,7 @@ use bailiwick_proto::v1::audit_server::Audit as _;
 use bailiwick_proto::v1::person_server::Person as _;
 use bailiwick_proto::v1::reports_server::Reports as _;
 
+use crate::world::learning::{item, put_items};
 use crate::world::{TestCluster, request};
 
 const NODE: &str = "us-east-1";
@@ -128,4 +129,26 @@ async fn a_clock_that_jumps_a_year_deletes_nothing_until_it_is_confirmed_and_the
         assert_eq!(export(&world, subject, at).await.events.len(), kept, "{subject}");
     }
     world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_and_an_erasure_drop_what_the_last_list_has_kept() {
+    let world = TestCluster::with_one_node().await;
+    put_items(&world, 0..30).await;
+    world.put_person("anna", AT_HOME, &[item(1), item(2)]).await;
+    let (users, caller) = (&world.services(NODE).users, world.caller("anna", "US-CA", "person"));
+    let count_open_bytes = || world.components(NODE).users.shards().count_open_bytes();
+    let ask_variant = || async { world.recommend("anna", AT_HOME).await.decision.unwrap().variant };
+    for _ in 0..2 {
+        assert_eq!(ask_variant().await, "profile_std");
+    }
+    assert!(count_open_bytes() > 0);
+
+    let refusal = v1::PutConsentRequest { toggle: Some("off".into()), ..Default::default() };
+    users.put_consent(request(caller.clone(), refusal)).await.unwrap();
+    assert_ne!(ask_variant().await, "profile_std");
+    assert!(count_open_bytes() > 0);
+
+    users.erase(request(caller, v1::EraseRequest {})).await.unwrap();
+    assert_eq!(count_open_bytes(), 0);
 }

@@ -37,7 +37,7 @@ pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;
 pub use commands::restored_part::AppliedPart;
 pub use last_word::{BEFORE_ANY_CHOICE, KnownUser, UserClaim, is_younger};
-pub use machine::UsersMachine;
+pub use machine::{UserCache, UsersMachine};
 pub use popular::{ItemPopularity, release_popular_items};
 pub use popular::{append_rough_items, release_shared_counts, share_counts};
 pub use read::{

@@ -15,12 +15,24 @@ use super::popular::ItemPopularity;
 use super::rows::command_batch::CommandBatch;
 use super::rows::outcome::{ApplyError, CommandOutcome};
 use super::rows::row_cipher::RowCipher;
+use super::rows::schema::UsersRowKind;
+use crate::crypto::UserKey;
+
+/// Something that keeps users' opened rows in memory. It hears of a change before anybody who waits for that change.
+pub trait UserCache: std::fmt::Debug + Send + Sync {
+    /// Drops a user whose rows have changed.
+    fn forget_user(&self, user: &UserKey);
+
+    /// Drops all users.
+    fn forget_all(&self);
+}
 
 /// The state machine of a `users-<domain>-<n>` group.
 #[derive(Debug)]
 pub struct UsersMachine {
     cipher: Arc<RowCipher>,
     popularity: Arc<ItemPopularity>,
+    cache: Option<Arc<dyn UserCache>>,
     part: AppliedPart,
     restored_logs: Option<BTreeMap<String, u64>>,
 }
@@ -29,7 +41,13 @@ impl UsersMachine {
     /// Creates a machine that seals and opens rows with `cipher` and keeps `popularity` up to date.
     #[must_use]
     pub fn new(cipher: Arc<RowCipher>, popularity: Arc<ItemPopularity>) -> Self {
-        Self { cipher, popularity, part: AppliedPart::All, restored_logs: None }
+        Self { cipher, popularity, cache: None, part: AppliedPart::All, restored_logs: None }
+    }
+
+    /// Returns the machine that keeps a cache true.
+    #[must_use]
+    pub fn with_cache(self, cache: Arc<dyn UserCache>) -> Self {
+        Self { cache: Some(cache), ..self }
     }
 
     /// Returns the machine that applies only a part of the log.
@@ -97,6 +115,15 @@ impl StateMachine for UsersMachine {
     }
 
     fn on_applied(&self, change: StateChange<'_>, _: u64) -> Result<(), StoreError> {
+        match (&self.cache, &change) {
+            (Some(cache), StateChange::Batch(rows)) => {
+                let find_user = |key| Some(UsersRowKind::from_key(key)?.read_user_part(key)?.0);
+                let users = rows.iter().filter_map(|(key, _)| find_user(key));
+                users.for_each(|user| cache.forget_user(&user));
+            }
+            (Some(cache), StateChange::FullReload(_)) => cache.forget_all(),
+            (None, _) => {}
+        }
         match change {
             StateChange::Batch(rows) => self.popularity.apply_changes(rows),
             StateChange::FullReload(reader) => self.popularity.reload(&reader.clone().into()),

@@ -75,7 +75,8 @@ fn add_counters<'a>(
     let named = groups.iter().flat_map(|group| group.top_counters(share, 2 * most));
     let today = groups.iter().map(|group| group.newest_day).max().unwrap_or_default();
     let add_up = |item: &ItemId| {
-        let counters = groups.iter().filter_map(|group| group.counters.get(item));
+        let counters = Vec::from_iter(groups.iter().filter_map(|group| group.counters.get(item)));
+        let counters = counters.into_iter();
         let sum = |count: fn(&ItemCounter) -> u32| {
             counters.clone().map(count).fold(0, u32::saturating_add)
         };

@@ -7,6 +7,9 @@ use bailiwick_proto::failure::Failure;
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
+/// Room for a list of 20 with its reasons.
+const LIST_BYTES: usize = 16 << 10;
+
 /// Both the target of the text and its formatter, which takes a field's name back if its value is `null`.
 struct SparseWriter<'a> {
     text: &'a RefCell<Vec<u8>>,
@@ -17,6 +20,11 @@ impl Write for SparseWriter<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.text.borrow_mut().write(bytes)
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.text.borrow_mut().write_all(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -50,7 +58,7 @@ impl Formatter for SparseWriter<'_> {
 }
 
 pub(super) fn write_without_nulls(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
-    let text = RefCell::new(Vec::with_capacity(1024));
+    let text = RefCell::new(Vec::with_capacity(LIST_BYTES));
     let [target, formatter] = [(); 2].map(|()| SparseWriter { text: &text, field_start: 0 });
     let written = message.serialize(&mut Serializer::with_formatter(target, formatter));
     written.map_err(|_| Failure::broken("the answer can't be written as JSON"))?;

@@ -70,7 +70,7 @@ pub(super) async fn measure_requests(
     let meter = ClusterMeter::open(&layout)?;
     let fixture = BenchFixture::prepare(args, &client, &mut say).await?;
     wait_for_model(&client.with_token(&fixture.admin_token)?, &mut say).await?;
-    let source = RequestSource::prepare(&client, &fixture).await?;
+    let source = RequestSource::with_histories(&client, &fixture).await?;
     let (time, mut costs) = (args.duration() / ROUNDS, RequestMix::ALL.map(|_| Vec::new()));
     say(&format!("{ROUNDS} rounds of {time:?} for each kind, after one to warm up"));
     let mut streams = 0..;
@@ -79,8 +79,8 @@ pub(super) async fn measure_requests(
         {
             let before = meter.read_usage().await?;
             let sent = send_requests(&source, (mix, stream), time).await?;
-            let usage = meter.read_usage().await?.since(&before);
-            costs.push(RequestCost::new(mix.describe(), &usage, sent, time));
+            let usage = meter.read_usage().await?.subtract_usage(&before);
+            costs.push(RequestCost::new(mix.describe_request(), &usage, sent, time));
         }
     }
     let medians = costs.into_iter().filter_map(|mut rounds| {

@@ -39,7 +39,7 @@ impl RequestMix {
         Self::Category,
     ];
 
-    pub(super) fn describe(self) -> &'static str {
+    pub(super) fn describe_request(self) -> &'static str {
         match self {
             Self::EmptyEcho => "an empty echo",
             Self::FullEcho => "an echo with a list's bytes",
@@ -84,7 +84,7 @@ async fn collect_items(client: &ApiClient) -> Result<[Vec<String>; 2], ClientErr
 
 impl RequestSource {
     /// Gives each user of the bench a history. A second run sends the same events.
-    pub(super) async fn prepare(
+    pub(super) async fn with_histories(
         client: &ApiClient,
         fixture: &BenchFixture,
     ) -> Result<Self, BenchError> {

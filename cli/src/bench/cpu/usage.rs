@@ -37,7 +37,7 @@ impl CpuUsage {
         });
     }
 
-    pub(super) fn since(mut self, before: &Self) -> Self {
+    pub(super) fn subtract_usage(mut self, before: &Self) -> Self {
         self.whole -= before.whole;
         before.stages.iter().for_each(|(stage, seconds)| self.add_stage(stage, -seconds));
         self
@@ -113,7 +113,7 @@ mod tests {
             usage
         };
         assert_eq!(
-            read(1.5).since(&read(1.0)),
+            read(1.5).subtract_usage(&read(1.0)),
             CpuUsage { whole: 1.0, stages: vec![("rank".into(), 1.0)] }
         );
     }

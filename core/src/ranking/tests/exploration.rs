@@ -30,7 +30,7 @@ fn chance_has_no_more_than_its_share_and_shows_nothing_that_is_filtered() {
         Box::new(MinAgeFilter { age: 16 }),
         Box::new(ExpiryFilter { now: UnixMillis(1) }),
         Box::new(JurisdictionFilter { location: "EU-DE".parse().unwrap() }),
-        Box::new(ExcludedRowsFilter { reason: "blocked", rows: [35].into() }),
+        Box::new(ExcludedRowsFilter { reason: "blocked", rows: RowSet::from_iter([35]) }),
     ];
     for (share, places) in [(0.0, 0), (0.09, 0), (0.1, 1), (0.35, 3), (1.0, 7)] {
         for seed in 0..200 {

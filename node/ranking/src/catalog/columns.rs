@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemLookup, ItemMetadata,
     RowId,
@@ -54,6 +55,10 @@ impl CandidateFilter for PassingRows {
 
     fn is_allowed(&self, row: RowId, _: &ItemMetadata) -> bool {
         self.contains(row)
+    }
+
+    fn is_open_row_allowed(&self, row: RowId, _: UnixMillis) -> Option<bool> {
+        Some(self.contains(row))
     }
 }
 

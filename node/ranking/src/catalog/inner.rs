@@ -22,11 +22,15 @@ use super::rows;
 use super::vector_mean::VectorSum;
 use crate::models::{ServedLists, ServedModel};
 
+pub(super) const NEVER_OPEN: UnixMillis = UnixMillis(i64::MAX);
+
 #[derive(Default)]
 pub(super) struct CatalogState {
     pub(super) row_by_item: HashMap<ItemId, RowId>,
     pub(super) row_by_sku: HashMap<ItemId, RowId>,
     pub(super) entries: Vec<Option<CatalogEntry>>,
+    /// [`ItemMetadata::open_since`] of each row, with [`NEVER_OPEN`] for none.
+    pub(super) open_times: Vec<UnixMillis>,
     /// The rows of deleted items. New items get them.
     pub(super) free_rows: Vec<RowId>,
     pub(super) columns: ItemColumns,
@@ -49,6 +53,8 @@ pub(super) struct CatalogState {
     pub(super) model: Option<RowBinding<ServedModel>>,
     pub(super) lists: Option<RowBinding<ServedLists>>,
     pub(super) applied_index: u64,
+    /// Rises with each change of items, model or lists.
+    pub(super) revision: u64,
     pub(super) item_count: usize,
 }
 
@@ -167,6 +173,10 @@ impl CatalogState {
         new: Option<&ItemMetadata>,
     ) {
         self.columns.update_row(at, old, new);
+        self.open_times.resize(self.entries.len(), NEVER_OPEN);
+        if let Some(time) = self.open_times.get_mut(at as usize) {
+            *time = new.and_then(ItemMetadata::open_since).unwrap_or(NEVER_OPEN);
+        }
         if old.zip(new).is_some_and(|(old, new)| has_same_lookups(old, new)) {
             return;
         }

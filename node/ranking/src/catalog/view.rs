@@ -15,9 +15,9 @@ use bailiwick_proto::validate::{NamedRow, validate_item};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
-use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard};
 
-use super::inner::{CatalogState, date_row};
+use super::inner::{CatalogState, NEVER_OPEN, date_row};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::rows;
@@ -74,14 +74,14 @@ impl ItemCatalog {
         // Views go on while rows and numbers are matched.
         let state = self.state.upgradable_read();
         let bound = model.map(|model| RowBinding::new(model, &state.row_by_item));
-        let _old = std::mem::replace(&mut RwLockUpgradableReadGuard::upgrade(state).model, bound);
+        let _old = std::mem::replace(&mut begin_change(state).model, bound);
     }
 
     /// Serves the lists of this domain from the next view on.
     pub fn serve_lists(&self, lists: Arc<ServedLists>) {
         let state = self.state.upgradable_read();
         let bound = RowBinding::new(lists, &state.row_by_item);
-        let _old = RwLockUpgradableReadGuard::upgrade(state).lists.replace(bound);
+        let _old = begin_change(state).lists.replace(bound);
     }
 
     /// Creates a catalog of these items without a Raft group, for benchmarks. Invalid items are left out.
@@ -107,6 +107,7 @@ impl ItemCatalog {
             state.apply_row(key, value.as_ref());
         }
         state.applied_index = applied;
+        state.revision += u64::from(!changed.is_empty());
     }
 
     /// Reads the catalog again from the group's rows. After an error, the catalog is as before.
@@ -132,9 +133,18 @@ impl ItemCatalog {
         let rows = &fresh.row_by_item;
         fresh.model = state.model.as_ref().map(|model| RowBinding::new(model.shared(), rows));
         fresh.lists = state.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), rows));
+        fresh.revision = state.revision + 1;
         *state = fresh;
         Ok(())
     }
+}
+
+fn begin_change(
+    state: RwLockUpgradableReadGuard<'_, CatalogState>,
+) -> RwLockWriteGuard<'_, CatalogState> {
+    let mut state = RwLockUpgradableReadGuard::upgrade(state);
+    state.revision += 1;
+    state
 }
 
 /// The catalog at one moment.
@@ -299,6 +309,13 @@ impl CatalogView<'_> {
         self.0.vector_sum.mean()
     }
 
+    /// Returns a number that rises with each change of items, model or lists. Rows that were found under one revision
+    /// hold for no other.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.0.revision
+    }
+
     /// Returns the log index up to which the view is current.
     #[must_use]
     pub fn applied_index(&self) -> u64 {
@@ -309,6 +326,10 @@ impl CatalogView<'_> {
 impl ItemLookup for CatalogView<'_> {
     fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
         self.0.entries.get(row as usize)?.as_ref().map(|entry| &entry.metadata)
+    }
+
+    fn open_since(&self, row: RowId) -> Option<UnixMillis> {
+        self.0.open_times.get(row as usize).copied().filter(|time| *time != NEVER_OPEN)
     }
 
     fn count_creator_rows(&self, creator: &str) -> usize {

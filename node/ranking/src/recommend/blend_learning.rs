@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::ids::{ItemId, UnixMillis};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendTrial, Blends, Candidate, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
@@ -17,6 +17,7 @@ use bailiwick_proto::validate::EventKind;
 use super::evidence::Evidence;
 use super::history::PastInteraction;
 use super::plan::RankingPlan;
+use super::popular::PopularItems;
 use super::seeds::SeedItems;
 use super::source_table::{SourceKind, SourceWeight};
 use crate::catalog::{CatalogView, ItemCatalog, RowBinding};
@@ -39,7 +40,7 @@ pub struct BlendLesson<'a> {
     /// The histories whose last item is a case.
     pub cases: Vec<TimedHistory<'a>>,
     /// The domain's popular items, best first.
-    pub popular: &'a [(ItemId, f64)],
+    pub popular: PopularItems,
     /// The fewest users of a released count.
     pub k_min: u32,
 }
@@ -136,8 +137,9 @@ impl BlendLesson<'_> {
             exploration: Default::default(),
             pins: Vec::new(),
         };
-        let plan = RankingPlan::new(evidence, vec![seeds]);
-        let sources = plan.build_blend_sources(&Blends::default(), self.popular);
+        let plan = RankingPlan::new(evidence, vec![seeds.into()]);
+        let popular = self.popular.find_rows(evidence.catalog);
+        let sources = plan.build_blend_sources(&Blends::default(), popular);
         let candidates = collect_scores(&rules, &sources, &filters, evidence.catalog);
         let place = candidates.iter().position(|candidate| candidate.row == taken)?;
         Some((candidates.iter().map(|candidate| to_part_scores(&plan, candidate)).collect(), place))

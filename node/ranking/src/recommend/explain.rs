@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bailiwick_core::policy::{ClosedEnum as _, Signal};
 use bailiwick_core::ranking::{
     AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
     PinnedRow, RankingParameter, RankingResult, ScoredItem, SourceScore, UnmetConstraint,
@@ -11,8 +12,7 @@ use bailiwick_proto::v1;
 
 use super::UserHistory;
 use super::reasons::{SIMILAR_TO, sentence_with_title, sentence_without_title};
-use super::source_table;
-use crate::recommend::source_table::FitKind;
+use super::source_table::{self, FitKind, Sentence};
 
 /// The choice whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +36,32 @@ pub fn items_to_proto(
     ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, include)).collect()
 }
 
+/// A reason before its text is written.
+struct ChosenReason<'a> {
+    signal: Option<Signal>,
+    sentence: Sentence,
+    seed: Option<&'a ItemMetadata>,
+}
+
+impl ChosenReason<'_> {
+    fn to_proto(&self) -> v1::Why {
+        let ((key, text), title) = (self.sentence, self.seed.and_then(find_title));
+        let mut why = v1::Why {
+            signal: self.signal.map_or("editorial", |signal| signal.as_str()).into(),
+            from: self.seed.map(|seed| seed.id.as_str().into()),
+            key: key.into(),
+            text: title.map_or_else(|| text.into(), |title| [text, " ", title].concat()),
+            ..v1::Why::default()
+        };
+        why.values.extend(title.map(|title| ("title".into(), title.into())));
+        why
+    }
+}
+
+fn find_title(item: &ItemMetadata) -> Option<&str> {
+    Some(item.title.as_str()).filter(|title| !title.trim().is_empty())
+}
+
 struct SlateExplainer<'a> {
     catalog: &'a dyn ItemLookup,
     history: &'a UserHistory,
@@ -54,14 +80,12 @@ impl SlateExplainer<'_> {
                 || [ExplorationOptions::NAME, PinnedRow::NAME, source_table::BOOST]
                     .contains(&score.source)
         };
-        let mut why: Vec<v1::Why> = Vec::new();
+        let mut reasons: Vec<ChosenReason<'_>> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
-            let reason = self.reason_to_proto(score);
-            if !why
-                .iter()
-                .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal)
-            {
-                why.push(reason);
+            let reason = self.choose_reason(score);
+            let name = |reason: &ChosenReason<'_>| (reason.signal, reason.sentence.0);
+            if reasons.iter().all(|earlier| name(earlier) != name(&reason)) {
+                reasons.push(reason);
             }
         }
         let (score, title) = (f64::from(item.score), metadata.title.clone());
@@ -69,42 +93,31 @@ impl SlateExplainer<'_> {
             .iter()
             .filter_map(|name| Some((name.clone(), find_included(metadata, name)?.into())));
         Some(v1::RankedItem {
-            item: metadata.id.to_string(),
+            item: metadata.id.as_str().into(),
             score,
             title,
-            why,
+            why: reasons.iter().map(ChosenReason::to_proto).collect(),
             attributes: attributes.collect(),
         })
     }
 
-    fn reason_to_proto(&self, score: &SourceScore) -> v1::Why {
+    fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'_> {
         let fit = FitKind::from_name(score.source);
         let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
         let from = score
             .explanation_item
             .filter(|_| !is_personal || self.disclosure == HistoryDisclosure::Named);
-        let from = from.and_then(|row| self.catalog.metadata(row));
-        let mut why = v1::Why {
-            signal: score.signal.map_or_else(|| "editorial".into(), |signal| signal.to_string()),
-            from: from.map(|seed| seed.id.to_string()),
-            ..v1::Why::default()
-        };
-        (why.key, why.text) = match from.filter(|seed| !seed.title.trim().is_empty()) {
+        let seed = from.and_then(|row| self.catalog.metadata(row));
+        let sentence = match seed.filter(|seed| find_title(seed).is_some()) {
             Some(seed) => {
                 let is_similarity = fit
                     .is_some_and(|fit| matches!(fit.part, BlendPart::Model | BlendPart::Vectors));
                 let kind = (is_personal && is_similarity).then(|| self.history.find_kind(&seed.id));
-                let (key, text) =
-                    fit.map_or(SIMILAR_TO, |fit| sentence_with_title(fit, kind.flatten()));
-                why.values.insert("title".into(), seed.title.clone());
-                (key.into(), format!("{text} {}", seed.title))
+                fit.map_or(SIMILAR_TO, |fit| sentence_with_title(fit, kind.flatten()))
             }
-            None => {
-                let (key, text) = sentence_without_title(score.source);
-                (key.into(), text.into())
-            }
+            None => sentence_without_title(score.source),
         };
-        why
+        ChosenReason { signal: score.signal, sentence, seed }
     }
 }
 
@@ -176,7 +189,8 @@ mod tests {
             SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };
         let disclosure = HistoryDisclosure::Named;
         SlateExplainer { catalog: &catalog.view(), history: &history, disclosure }
-            .reason_to_proto(&score)
+            .choose_reason(&score)
+            .to_proto()
     }
 
     #[test]

@@ -1,11 +1,10 @@
 //! The filters of a ranking: the items that a user must not get, or has seen, blocked or excluded.
 
-use std::collections::BTreeSet;
-
+use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
-    JurisdictionFilter, MinAgeFilter, RowId, UnavailableFilter,
+    JurisdictionFilter, MinAgeFilter, RowSet, UnavailableFilter,
 };
 use bailiwick_proto::validate::{EventKind, RowKind};
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -37,6 +36,36 @@ pub(super) fn find_passing_rows(
     Some(candidates.filter(|row| passing.as_ref().is_none_or(|rows| rows.contains(*row))).collect())
 }
 
+/// Returns all rows of the history, if the request hides them.
+pub(super) fn find_seen_rows(
+    request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
+    catalog: &CatalogView<'_>,
+) -> Option<RowSet> {
+    // Seen items are behavior. Without that signal, the app may send `exclude`.
+    let is_hidden = matches!(row.hidden_events(request), HiddenEvents::All)
+        && request.decision.granted_signals.contains(Signal::Behavior);
+    let find = || find_usable_set(request, catalog, request.history.list_items());
+    is_hidden.then(|| request.find_history_rows(catalog).seen.get_or_init(find).clone())
+}
+
+fn find_usable_set<'a>(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    items: impl Iterator<Item = &'a ItemId>,
+) -> RowSet {
+    let rows = items.filter_map(|item| catalog.find_row(item));
+    rows.filter(|row| request.can_use_row(catalog, *row)).collect()
+}
+
+fn find_blocked_rows(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RowSet {
+    // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
+    let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
+    let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));
+    let find = || RowSet::from_iter(items_to_rows(catalog, blocked));
+    request.find_history_rows(catalog).blocked.get_or_init(find).clone()
+}
+
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
@@ -48,23 +77,15 @@ pub(super) fn build_filters(
     let session = query.session.iter().filter(|_| row.kind != RowKind::Again);
     let named =
         query.exclude.iter().chain(in_view.chain(session).filter(|_| query.candidates.is_none()));
-    let mut excluded: BTreeSet<RowId> = items_to_rows(catalog, named).into_iter().collect();
-    if is_planted(Mutant::ShowExcluded) {
-        excluded.clear();
-    }
-    // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
-    let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
-    let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));
-    let blocked = items_to_rows(catalog, blocked).into_iter().collect();
-    let mut seen = match row.hidden_events(request) {
-        // Seen items are behavior. Without that signal, the app may send `exclude`.
-        HiddenEvents::All if !request.decision.granted_signals.contains(Signal::Behavior) => {
-            BTreeSet::new()
+    let named = named.filter(|_| !is_planted(Mutant::ShowExcluded));
+    let excluded = RowSet::from_iter(items_to_rows(catalog, named));
+    let blocked = find_blocked_rows(request, catalog);
+    let seen = match row.hidden_events(request) {
+        HiddenEvents::All => find_seen_rows(request, row, catalog).unwrap_or_default(),
+        HiddenEvents::Kinds(kinds) => {
+            find_usable_set(request, catalog, request.history.list_items_with(kinds))
         }
-        HiddenEvents::All => request.history.seen_rows(catalog),
-        HiddenEvents::Kinds(kinds) => request.history.find_rows_with(kinds, catalog),
     };
-    seen.retain(|row| request.can_use_row(catalog, *row));
     let mut filters: Vec<Box<dyn CandidateFilter>> =
         Vec::from_iter(passing.map(|rows| Box::new(rows) as _));
     filters.extend([
@@ -74,8 +95,10 @@ pub(super) fn build_filters(
         Box::new(MinAgeFilter { age: request.age_min }),
     ]);
     for (reason, rows) in [("excluded", excluded), ("blocked", blocked), ("seen", seen)] {
-        filters
-            .extend((!rows.is_empty()).then(|| Box::new(ExcludedRowsFilter { reason, rows }) as _));
+        filters.extend(
+            (!rows.as_slice().is_empty())
+                .then(|| Box::new(ExcludedRowsFilter { reason, rows }) as _),
+        );
     }
     filters.extend((request.shown.len() > 0).then(|| Box::new(request.shown.clone()) as _));
     filters

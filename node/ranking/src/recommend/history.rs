@@ -1,12 +1,7 @@
 //! A user's history, in the form that ranking reads.
 
-use std::collections::BTreeSet;
-
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::RowId;
 use bailiwick_proto::validate::{EventKind, EventKindSet};
-
-use crate::catalog::CatalogView;
 
 /// An interaction with an item.
 #[derive(Clone, PartialEq)]
@@ -81,28 +76,18 @@ pub struct UserHistory {
 }
 
 impl UserHistory {
-    /// Returns the rows of all items that the user has interacted with.
-    #[must_use]
-    pub fn seen_rows(&self, catalog: &CatalogView<'_>) -> BTreeSet<RowId> {
+    /// Returns all items that the user has interacted with.
+    pub(super) fn list_items(&self) -> impl Iterator<Item = &ItemId> {
         let interactions = self.explicit.iter().chain(&self.behavior);
-        let items = interactions.map(|interaction| &interaction.item).chain(&self.older_items);
-        items.filter_map(|item| catalog.find_row(item)).collect()
+        interactions.map(|interaction| &interaction.item).chain(&self.older_items)
     }
 
-    /// Returns the rows of the items with an event of these kinds. An old item, whose kinds are not kept, counts as viewed.
-    pub(super) fn find_rows_with(
-        &self,
-        kinds: EventKindSet,
-        catalog: &CatalogView<'_>,
-    ) -> BTreeSet<RowId> {
-        let interactions =
-            self.explicit.iter().chain(&self.behavior).filter(|own| own.kinds().intersects(kinds));
-        let older = self.older_items.iter().filter(|_| kinds.contains(EventKind::View));
-        interactions
-            .map(|own| &own.item)
-            .chain(older)
-            .filter_map(|item| catalog.find_row(item))
-            .collect()
+    /// Returns the items with an event of these kinds. An old item, whose kinds are not kept, counts as viewed.
+    pub(super) fn list_items_with(&self, kinds: EventKindSet) -> impl Iterator<Item = &ItemId> {
+        let interactions = self.explicit.iter().chain(&self.behavior);
+        let interactions = interactions.filter(move |own| own.kinds().intersects(kinds));
+        let older = self.older_items.iter().filter(move |_| kinds.contains(EventKind::View));
+        interactions.map(|own| &own.item).chain(older)
     }
 
     /// Returns the kind of event by which the user took an item. An opinion comes before an observation.

@@ -7,6 +7,7 @@ mod explain;
 mod filters;
 mod fit;
 mod history;
+mod kept;
 mod notices;
 mod page;
 mod plan;
@@ -24,18 +25,16 @@ pub use explain::{
     unmet_constraints_to_proto,
 };
 pub use history::{InterestProfile, PastInteraction, UserHistory};
+pub use kept::{KeptHistory, KeptValue};
 pub use notices::{check_against_catalog, list_notices};
 pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
-    CategoryDistribution, ExplorationOptions, ItemLookup, ObjectiveContext, RankingRequest,
-    RankingResult, RowId, SlateConstraints, SlateObjectives, rank_items,
+    CategoryDistribution, ExplorationOptions, ObjectiveContext, RankingRequest, RankingResult,
+    RowId, SlateConstraints, SlateObjectives, rank_items,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::RecommendQuery;
@@ -49,9 +48,6 @@ use filters::build_filters;
 use plan::RankingPlan;
 use row::RequestedRow;
 use sources::FollowedSource;
-
-/// The number of newest items among which exploration looks for candidates.
-const EXPLORATION_ITEMS_MAX: usize = 2000;
 
 /// The size of a catalog from which a ranking may take as long as Raft waits for a heartbeat.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
@@ -69,13 +65,13 @@ pub struct RecommendationInput<'a> {
     /// The youngest age that the user can have, in years.
     pub age_min: u8,
     /// The user's history. It is empty if nothing may be read.
-    pub history: &'a UserHistory,
+    pub history: &'a KeptHistory,
     /// Whether the answer may show items of that history.
     pub disclosure: HistoryDisclosure,
     /// The items of earlier pages.
     pub shown: &'a ShownItems,
     /// Released popularity of this domain, best first.
-    pub popular: &'a [(ItemId, f64)],
+    pub popular: &'a PopularItems,
     /// The operator's objectives for slates besides relevance.
     pub objectives: SlateObjectives,
     /// The largest share of the slate that exploration may fill.
@@ -187,8 +183,6 @@ fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) ->
     result
 }
 
-/// Returns the items that exploration may insert: the newest ones without a released count. So no user's choice
-/// influences them.
 fn build_exploration(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
@@ -197,18 +191,7 @@ fn build_exploration(
     if share_max == Ratio::ZERO {
         return ExplorationOptions::default();
     }
-    let counted = request.popular.iter().filter_map(|(item, _)| catalog.find_row(item));
-    let counted: BTreeSet<RowId> = counted.collect();
-    let newest = catalog.newest_rows().take(EXPLORATION_ITEMS_MAX);
-    let mut rows: Vec<RowId> = newest.filter(|row| !counted.contains(row)).collect();
-    // Row numbers differ between nodes. Sorted by date and id, the items have one order on all nodes. So a
-    // repeated request draws the same items on any node.
-    let order = |row: &RowId| {
-        catalog
-            .metadata(*row)
-            .map(|metadata| (Reverse(metadata.published.unwrap_or_default()), &metadata.id))
-    };
-    rows.sort_by(|a, b| order(a).cmp(&order(b)));
+    let rows = request.popular.find_rows(catalog).uncounted_rows(catalog).to_vec();
     ExplorationOptions { share_max, rows, draws: request.rng }
 }
 

@@ -1,12 +1,17 @@
 //! The plan of one ranking: which seeds lead it, and which sources are asked.
 
+use std::sync::Arc;
+
 use bailiwick_core::policy::{AlgorithmVariant, Signal, SignalSet};
-use bailiwick_core::ranking::{BlendPart, Blends, CandidateSource, CategoryDistribution, Occasion};
+use bailiwick_core::ranking::{
+    BlendPart, Blends, CandidateSource, CategoryDistribution, Occasion, RowSet,
+};
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
 use super::evidence::Evidence;
-use super::filters::find_passing_rows;
-use super::fit::FitSource;
+use super::filters::{find_passing_rows, find_seen_rows};
+use super::fit::{FitSource, SearchBounds};
+use super::popular::PopularRows;
 use super::row::RequestedRow;
 use super::seeds::SeedItems;
 use super::sources::{
@@ -26,7 +31,9 @@ const ORDERING_SHARE: f32 = 0.25;
 pub(super) struct RankingPlan<'a> {
     pub(super) evidence: &'a Evidence<'a>,
     /// The seeds that the variant allows. None is empty, and the first leads.
-    seed_sets: Vec<SeedItems>,
+    seed_sets: Vec<Arc<SeedItems>>,
+    /// All rows of the history, if the request hides them.
+    seen: Option<RowSet>,
     /// The only rows that can pass the filters.
     pub(super) passing: Option<PassingRows>,
     pub(super) row_kind: RowKind,
@@ -37,7 +44,7 @@ pub(super) struct RankingPlan<'a> {
 }
 
 impl<'a> RankingPlan<'a> {
-    pub(super) fn new(evidence: &'a Evidence<'a>, mut seed_sets: Vec<SeedItems>) -> Self {
+    pub(super) fn new(evidence: &'a Evidence<'a>, mut seed_sets: Vec<Arc<SeedItems>>) -> Self {
         seed_sets.retain(|seeds| !seeds.items.is_empty());
         let leading = seed_sets.first().filter(|seeds| seeds.occasion != Occasion::Profile);
         let latest = leading.and_then(|seeds| seeds.items.first());
@@ -45,6 +52,7 @@ impl<'a> RankingPlan<'a> {
         Self {
             evidence,
             seed_sets,
+            seen: None,
             passing: None,
             row_kind: RowKind::ForYou,
             kinship: None,
@@ -75,6 +83,7 @@ impl<'a> RankingPlan<'a> {
         Self {
             kinship: in_view.map(|seeds| RowKinship::new(row.kind, evidence, seeds)),
             passing: find_passing_rows(request, row, evidence.catalog),
+            seen: find_seen_rows(request, row, evidence.catalog),
             row_kind: row.kind,
             boosts: &row.boosts,
             ..Self::new(evidence, seed_sets)
@@ -85,19 +94,19 @@ impl<'a> RankingPlan<'a> {
         request: &RecommendationInput<'_>,
         kind: RowKind,
         evidence: &Evidence<'_>,
-    ) -> [SeedItems; 3] {
+    ) -> [Arc<SeedItems>; 3] {
         let (catalog, history) = (evidence.catalog, request.history);
         let (signal, behavior) = match request.decision.variant {
             AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
             _ => (Signal::Behavior, &history.behavior[..]),
         };
-        let mut profile = SeedItems::from_history(
-            signal,
-            history.explicit.iter().chain(behavior),
-            catalog,
-            request.now,
-        );
-        profile.items.retain(|seed| request.can_use_row(catalog, seed.row));
+        let profile = Arc::clone(request.find_history_rows(catalog).seeds.get_or_init(|| {
+            let interactions = history.explicit.iter().chain(behavior);
+            let mut seeds =
+                SeedItems::from_history(signal, interactions, catalog, request.faded_to());
+            seeds.items.retain(|seed| request.can_use_row(catalog, seed.row));
+            Arc::new(seeds)
+        }));
         let session =
             SeedItems::from_session(&request.find_usable_rows(catalog, &request.query.session));
         let item = &request.query.item;
@@ -106,7 +115,7 @@ impl<'a> RankingPlan<'a> {
         let mut in_view = items_to_rows(catalog, item.iter().chain(cart));
         let mut seen = std::collections::BTreeSet::new();
         in_view.retain(|row| seen.insert(*row) && evidence.has_neighbors(*row));
-        [SeedItems::from_viewed_items(in_view), session, profile]
+        [SeedItems::from_viewed_items(in_view).into(), session.into(), profile]
     }
 
     pub(super) fn occasion(&self) -> Occasion {
@@ -128,7 +137,7 @@ impl<'a> RankingPlan<'a> {
             FIT_KINDS
                 .iter()
                 .filter(|kind| kind.occasion == seeds.occasion)
-                .map(move |kind| (kind, seeds))
+                .map(move |kind| (kind, &**seeds))
         })
     }
 
@@ -145,13 +154,12 @@ impl<'a> RankingPlan<'a> {
     pub(super) fn build_blend_sources<'s>(
         &'s self,
         blends: &Blends,
-        popular: &'s [(bailiwick_core::ids::ItemId, f64)],
+        popular: Arc<PopularRows>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
         let has_weight = |part| blends.get(self.occasion()).weight(part) > 0.0;
         if has_weight(BlendPart::Popular) {
-            sources
-                .push(Box::new(PopularSource { catalog: self.evidence.catalog, ranked: popular }));
+            sources.push(Box::new(PopularSource(popular)));
         }
         if has_weight(BlendPart::Rising) {
             sources.push(Box::new(TrendSource::for_rising(self.evidence, self.trend_share)));
@@ -163,13 +171,12 @@ impl<'a> RankingPlan<'a> {
         {
             let only_reorders =
                 self.occasion() == Occasion::InView && kind.occasion != Occasion::InView;
-            sources.push(Box::new(FitSource::new(
-                kind,
-                self.evidence,
-                seeds,
-                self.passing.as_ref(),
-                only_reorders,
-            )));
+            let bounds = SearchBounds {
+                passing: self.passing.as_ref(),
+                seen: self.seen.as_ref().filter(|_| kind.occasion == Occasion::Profile),
+            };
+            let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders);
+            sources.push(Box::new(source));
         }
         sources
     }
@@ -180,8 +187,8 @@ impl<'a> RankingPlan<'a> {
         request: &'s RecommendationInput<'_>,
         blends: &Blends,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
-        let (catalog, popular, passing) =
-            (self.evidence.catalog, request.popular, self.passing.as_ref());
+        let (catalog, passing) = (self.evidence.catalog, self.passing.as_ref());
+        let popular = request.popular.find_rows(catalog);
         // The editorial source searches the whole catalog. So it comes first, and the others know if few rows pass.
         let mut sources: Vec<Box<dyn CandidateSource>> = match self.row_kind {
             RowKind::New => vec![Box::new(LatestSource { catalog, passing })],
@@ -202,11 +209,13 @@ impl<'a> RankingPlan<'a> {
         if !RequestedRow::is_plain(self.row_kind) {
             let (interests, only_reorders) =
                 (&request.history.interests, self.occasion() == Occasion::InView);
-            sources.push(Box::new(InterestSource { catalog, interests, popular, only_reorders }));
+            let popular = || Arc::clone(&popular);
+            let source = InterestSource { catalog, interests, popular: popular(), only_reorders };
+            sources.push(Box::new(source));
             if let Some(category) = &request.query.category
                 && self.kinship.is_none()
             {
-                sources.push(Box::new(CategorySource { catalog, category, popular }));
+                sources.push(Box::new(CategorySource { catalog, category, popular: popular() }));
             }
         }
         if let Some(kinship) = &self.kinship {

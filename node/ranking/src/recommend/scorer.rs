@@ -4,8 +4,8 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use bailiwick_core::ranking::{
-    Blend, Blends, Candidate, CandidateScorer, ItemLookup as _, LinearScorer, Occasion,
-    RankingParameter, RowId, SourceScore,
+    Blend, Blends, Candidate, CandidateScorer, CandidateTable, ItemLookup as _, LinearScorer,
+    Occasion, RankingParameter, RowId, SourceScore,
 };
 use bailiwick_proto::validate::RowKind;
 
@@ -75,6 +75,13 @@ impl RankingPlan<'_> {
     }
 }
 
+/// The weighted sums of a candidate's scores, or the weights of one source in them.
+#[derive(Clone, Copy, Default)]
+struct ScoreSums {
+    fits: f32,
+    others: f32,
+}
+
 /// A candidate of a kind that completes the seeds.
 struct Complement {
     row: RowId,
@@ -107,23 +114,31 @@ impl BlendScorer<'_> {
     }
 
     /// Returns the kind and the sum of the fits, for a candidate that completes the seeds.
-    fn weigh_complement(&self, candidate: &Candidate) -> Option<(u32, f32)> {
-        let (row, scores) = (candidate.row, &candidate.source_scores);
-        let of_kind = scores.iter().find(|score| score.source == source_table::COMPLETES)?;
+    fn weigh_complement(
+        &self,
+        table: &CandidateTable,
+        row: RowId,
+        fits: f32,
+    ) -> Option<(u32, f32)> {
+        let of_kind =
+            table.list_scores(row).find(|score| score.source == source_table::COMPLETES)?;
         let is_complement = of_kind.score >= COMPLEMENT_SCORE_MIN
             && self.plan.kinship.as_ref()?.fit_factor(row) >= COMPLEMENT_FACTOR_MIN;
-        let rest: f32 = scores.iter().map(|score| self.weigh(score, 0.0)).sum();
-        let fit = self.score(candidate) - rest;
+        let fit = fits * self.fit_factor(row);
         (is_complement && fit > 0.0).then_some((self.plan.evidence.kind_of(row)?, fit))
     }
 
     /// Returns the factors that let the kinds of complements take turns. The complements only swap their scores, so
     /// no other item gains by it.
-    fn weigh_turns(&self, candidates: &[Candidate]) -> BTreeMap<RowId, f32> {
+    fn weigh_turns(
+        &self,
+        table: &CandidateTable,
+        candidates: &[(RowId, ScoreSums)],
+    ) -> BTreeMap<RowId, f32> {
         let id_of = |row| self.plan.evidence.catalog.metadata(row).map(|it| it.id.stable_hash());
-        let weigh = |candidate: &Candidate| {
-            let (kind, fit) = self.weigh_complement(candidate)?;
-            Some(Complement { row: candidate.row, kind, fit, claim: fit })
+        let weigh = |&(row, sums): &(RowId, ScoreSums)| {
+            let (kind, fit) = self.weigh_complement(table, row, sums.fits)?;
+            Some(Complement { row, kind, fit, claim: fit })
         };
         let mut turns = Vec::from_iter(candidates.iter().filter_map(weigh));
         turns.sort_by(|a, b| b.fit.total_cmp(&a.fit).then_with(|| id_of(a.row).cmp(&id_of(b.row))));
@@ -155,42 +170,60 @@ impl BlendScorer<'_> {
             * self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
     }
 
-    fn weigh(&self, score: &SourceScore, fit_factor: f32) -> f32 {
-        let found =
-            self.parameters.iter().enumerate().find(|(_, known)| known.source == score.source);
-        found.map_or(0.0, |(place, known)| {
-            known.weight * score.score * if place < self.fit_count { fit_factor } else { 1.0 }
+    /// Returns the weight of a source, as one of the fits or one of the others.
+    fn find_weight(&self, source: &str) -> ScoreSums {
+        let found = self.parameters.iter().enumerate().find(|(_, known)| known.source == source);
+        match found {
+            Some((place, fit)) if place < self.fit_count => {
+                ScoreSums { fits: fit.weight, others: 0.0 }
+            }
+            Some((_, other)) => ScoreSums { fits: 0.0, others: other.weight },
+            None => ScoreSums::default(),
+        }
+    }
+
+    fn sum_scores(&self, scores: &[SourceScore]) -> ScoreSums {
+        scores.iter().fold(ScoreSums::default(), |sums, score| {
+            let ScoreSums { fits, others } = self.find_weight(score.source);
+            ScoreSums {
+                fits: sums.fits + fits * score.score,
+                others: sums.others + others * score.score,
+            }
         })
+    }
+
+    fn combine_sums(&self, row: RowId, ScoreSums { fits, others }: ScoreSums) -> f32 {
+        if fits == 0.0 { others } else { fits * self.fit_factor(row) + others }
     }
 }
 
 impl CandidateScorer for BlendScorer<'_> {
     fn contribution(&self, row: RowId, source_score: &SourceScore) -> f32 {
-        self.weigh(source_score, self.fit_factor(row))
+        self.combine_sums(row, self.sum_scores(std::slice::from_ref(source_score)))
     }
 
     fn score(&self, candidate: &Candidate) -> f32 {
-        let fit_factor = self.fit_factor(candidate.row);
-        candidate.source_scores.iter().map(|score| self.weigh(score, fit_factor)).sum()
+        self.combine_sums(candidate.row, self.sum_scores(&candidate.source_scores))
     }
 
-    fn review_candidates(&self, candidates: &mut Vec<Candidate>) {
+    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)> {
+        let fits = table.sum_scores(|source| self.find_weight(source).fits);
+        let others = table.sum_scores(|source| self.find_weight(source).others);
+        let sums = fits.into_iter().zip(others).map(|(fits, others)| ScoreSums { fits, others });
+        let mut candidates = Vec::from_iter(table.rows().iter().copied().zip(sums));
         let kind = self.plan.row_kind;
         if !self.can_fill {
-            candidates.retain(|it| it.source_scores.iter().any(|score| is_backing(kind, score)));
+            candidates.retain(|(row, _)| table.list_scores(*row).any(|it| is_backing(kind, &it)));
         }
         if matches!(kind, RowKind::Together | RowKind::Cart) && self.plan.kinship.is_some() {
-            let _ = self.turn_factors.set(self.weigh_turns(candidates));
+            let _ = self.turn_factors.set(self.weigh_turns(table, &candidates));
         }
+        candidates.into_iter().map(|(row, sums)| (row, self.combine_sums(row, sums))).collect()
     }
 
     fn is_minor(&self, source: &str) -> bool {
-        let weight = self
-            .parameters
-            .iter()
-            .find(|known| known.source == source)
-            .map_or(0.0, |known| known.weight);
-        weight
+        let ScoreSums { fits, others } = self.find_weight(source);
+        fits + others
             < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
     }
 

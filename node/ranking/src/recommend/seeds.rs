@@ -6,6 +6,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{Occasion, RowId};
 
+use super::fit::SeedSums;
 use super::history::PastInteraction;
 use crate::catalog::CatalogView;
 
@@ -29,9 +30,19 @@ pub(super) struct SeedItems {
     pub(super) occasion: Occasion,
     pub(super) signal: Signal,
     pub(super) items: Vec<SeedItem>,
+    /// The sums of the items so far. They hold for one [`Evidence`](super::evidence::Evidence).
+    pub(super) sums: SeedSums,
 }
 
 impl SeedItems {
+    fn new(occasion: Occasion, signal: Signal, items: Vec<SeedItem>) -> Self {
+        Self { occasion, signal, items, sums: SeedSums::default() }
+    }
+
+    pub(super) fn count_bytes(&self) -> usize {
+        size_of::<Self>() + self.items.capacity() * size_of::<SeedItem>() + self.sums.count_bytes()
+    }
+
     /// Creates seeds from interactions. Their weights fade with age.
     pub(super) fn from_history<'a>(
         signal: Signal,
@@ -68,7 +79,7 @@ impl SeedItems {
             SeedItem { row, weight: weight * (-age / HALF_LIFE_MS).exp2().max(0.05), place }
         };
         let items = rows.into_iter().take(INTERACTIONS_MAX).map(to_seed).collect();
-        Self { occasion: Occasion::Profile, signal, items }
+        Self::new(Occasion::Profile, signal, items)
     }
 
     /// Creates seeds from the session's items, which come oldest first. A repeated item counts at its last place.
@@ -76,17 +87,13 @@ impl SeedItems {
         let mut seen = std::collections::BTreeSet::new();
         let latest_first = session.iter().rev().filter(|row| seen.insert(**row)).zip(0_u16..);
         let to_seed = |(&row, place)| SeedItem { row, weight: 1.0 / f32::from(place + 1), place };
-        Self {
-            occasion: Occasion::Session,
-            signal: Signal::Session,
-            items: latest_first.map(to_seed).collect(),
-        }
+        Self::new(Occasion::Session, Signal::Session, latest_first.map(to_seed).collect())
     }
 
     /// Creates seeds from the item in view, or from those in the cart. All count the same.
     pub(super) fn from_viewed_items(rows: impl IntoIterator<Item = RowId>) -> Self {
         let items = rows.into_iter().map(|row| SeedItem { row, weight: 1.0, place: 0 }).collect();
-        Self { occasion: Occasion::InView, signal: Signal::Context, items }
+        Self::new(Occasion::InView, Signal::Context, items)
     }
 
     /// Returns all seeds with their weights in the user's taste.

@@ -23,7 +23,7 @@ use bailiwick_proto::validate::EventKind;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
 use super::evidence::Evidence;
-use super::fit::FitSource;
+use super::fit::{FitSource, SearchBounds};
 use super::history::{PastInteraction, UserHistory};
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
@@ -37,6 +37,7 @@ use crate::models::{ModelFile, ServedLists, ServedModel};
 use crate::recommend::source_table::{FIT_KINDS, FitKind};
 
 mod filters;
+mod kept;
 mod next_item;
 mod rare_items;
 mod rows;
@@ -138,9 +139,10 @@ fn like(item: ItemId, at: i64) -> PastInteraction {
     PastInteraction::new(item, EventKind::Like, 1.0, UnixMillis(at))
 }
 
+/// Returns likes that have not faded yet.
 fn liked(items: &[u32]) -> UserHistory {
     UserHistory {
-        explicit: items.iter().map(|item| like(name(*item), 1000)).collect(),
+        explicit: items.iter().map(|item| like(name(*item), 600_000)).collect(),
         ..UserHistory::default()
     }
 }
@@ -274,7 +276,8 @@ fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     assert_eq!(rows.count(), 40);
     let (seeds, evidence) = (seeds_of(&catalog, &liked(&[3, 80]), 0), evidence(&catalog));
     let keep = |row: RowId| rows.contains(row) && !row.is_multiple_of(3);
-    let found = |among| {
+    let found = |passing| {
+        let among = SearchBounds { passing, seen: None };
         let source =
             FitSource::new(FitKind::from_name("profile").unwrap(), &evidence, &seeds, among, false);
         source.find_candidates(100, &RowFilter::new(&keep)).unwrap()
@@ -335,7 +338,7 @@ fn what_stands_in_gives_way_to_what_is_known() {
     let catalog = item_catalog.view();
     let evidence = evidence(&catalog);
     let weigh = |history: &UserHistory, source| {
-        let plan = RankingPlan::new(&evidence, vec![seeds_of(&catalog, history, 0)]);
+        let plan = RankingPlan::new(&evidence, vec![seeds_of(&catalog, history, 0).into()]);
         let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };
         plan.build_scorer(&Blends::default()).contribution(0, &score)
     };
@@ -379,8 +382,8 @@ fn request<'a>(
     decision: &'a Decision,
     query: &'a RecommendQuery,
     location: &'a Jurisdiction,
-    history: &'a UserHistory,
-    popular: &'a [(ItemId, f64)],
+    history: &UserHistory,
+    popular: &[(ItemId, f64)],
     seed: u64,
 ) -> RecommendationInput<'a> {
     RecommendationInput {
@@ -389,10 +392,10 @@ fn request<'a>(
         now: UnixMillis(1000),
         location,
         age_min: 16,
-        history,
+        history: Box::leak(Box::new(history.clone().into())),
         disclosure: HistoryDisclosure::Named,
         shown: ShownItems::NONE,
-        popular,
+        popular: Box::leak(Box::new(popular.to_vec().into())),
         objectives: SlateObjectives::default(),
         exploration_share_max: Ratio::new(0.3).unwrap(),
         rng: CounterRng::new(seed),

@@ -177,7 +177,7 @@ impl FederatedLearning {
             cases: tested()
                 .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))
                 .collect(),
-            popular: &release_popular_items(groups, draft.k_min),
+            popular: release_popular_items(groups, draft.k_min).into(),
             k_min: draft.k_min,
         };
         Ok(lesson.learn_blends(&self.catalog))

@@ -164,7 +164,7 @@ impl RecommendService {
             now: self.context.now(),
             location: &case.place,
             age_min: case.age_min,
-            history: &build_history(Some(record), &[], case.decision.granted_signals),
+            history: &build_history(Some(record), &[], case.decision.granted_signals).into(),
             disclosure: HistoryDisclosure::Hidden,
             shown: &ShownItems::default(),
             popular: &self.popular_items(&case.decision),

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
-use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal, decide_with,
+    ApplicableLaw, Decision, ListPurpose, ProfileRead, Ratio, RequestFacts, Signal, SignalSet,
+    decide_with,
 };
 use bailiwick_core::ranking::ItemLookup as _;
 use bailiwick_core::rng::CounterRng;
@@ -20,13 +20,11 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_ranking::recommend::{
-    HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput, ShownItems,
+    HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
     check_against_catalog, explored_to_proto, items_to_proto, list_notices, main_parameters,
     recommend_items, unmet_constraints_to_proto,
 };
-use bailiwick_node_users::{
-    UserRecord, append_rough_items, release_popular_items, release_shared_counts,
-};
+use bailiwick_node_users::{append_rough_items, release_popular_items, release_shared_counts};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{ExploredItem, ListLabel};
 use bailiwick_proto::v1;
@@ -40,12 +38,12 @@ use super::caller::VerifiedCaller;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
 use super::report::{ListMeter, MeasuredList};
 use super::stage_meter::RequestStage;
-use super::user::access::LocalUser;
 use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
 use crate::service::recommend::page_key::PageKey;
+use crate::shards::OpenUser;
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;
@@ -191,7 +189,7 @@ impl RecommendService {
         user: &mut UserContext,
         decision: &Decision,
         law: &ApplicableLaw,
-    ) -> Result<(Option<Pinned<UserRecord>>, ProfileSource), Failure> {
+    ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
         let home = law.home.domain.as_ref();
         match (decision.profile_read, home) {
             (ProfileRead::Nowhere, _) | (_, None) => Ok((None, ProfileSource::Nowhere)),
@@ -213,12 +211,12 @@ impl RecommendService {
     async fn read_visitor_slice(
         &self,
         caller: &VerifiedCaller,
-    ) -> Result<(Option<Pinned<UserRecord>>, ProfileSource), Failure> {
-        let LocalUser { key, shard } = self.users.locate_user(caller).await?;
+    ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
+        let user = self.users.locate_user(caller).await?;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
-        shard.group.ensure_fresh(age_max, within).await?;
-        Ok((Some(shard.read_user(&key)?), ProfileSource::VisitorSlice))
+        user.shard.group.ensure_fresh(age_max, within).await?;
+        Ok((Some(self.users.open_user(&user)?), ProfileSource::VisitorSlice))
     }
 
     fn rank_items(
@@ -227,11 +225,10 @@ impl RecommendService {
         (query, shown): (&RecommendQuery, ShownItems),
         user: &UserContext,
         decision: &Decision,
-        record: Option<&Pinned<UserRecord>>,
+        record: Option<&Arc<OpenUser>>,
         draws: Option<CounterRng>,
     ) -> Result<RankedResponse, Failure> {
-        let record = record.map(|record| self.context.open_local(record)).transpose()?;
-        let history = build_history(record, &user.blocked, decision.granted_signals);
+        let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
         let (catalog, now) = (self.catalog.view(), self.context.now());
         let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
@@ -256,6 +253,7 @@ impl RecommendService {
         };
         let meter = &self.context.stage_meter;
         let ranking = meter.run_stage(RequestStage::Rank, || recommend_items(&request, &catalog));
+        record.inspect(|record| self.users.shards.open_users.recount_bytes(record));
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
@@ -288,9 +286,23 @@ impl RecommendService {
         })
     }
 
-    pub(super) fn popular_items(&self, decision: &Decision) -> PopularItems {
+    fn find_history(
+        &self,
+        user: Option<&Arc<OpenUser>>,
+        blocked: &[ItemId],
+        granted: SignalSet,
+    ) -> Result<Arc<KeptHistory>, Failure> {
+        let record = user.map(|user| self.context.open_local(&user.record)).transpose()?;
+        let build = || KeptHistory::from(build_history(record, blocked, granted));
+        Ok(match user {
+            Some(user) => user.history.get_or_derive((granted, blocked.to_vec()), build),
+            None => Arc::new(build()),
+        })
+    }
+
+    pub(super) fn popular_items(&self, decision: &Decision) -> Arc<PopularItems> {
         if !decision.granted_signals.contains(Signal::Aggregate) {
-            return Arc::new(Vec::<(ItemId, f64)>::new());
+            return Arc::default();
         }
         let k_min = decision.k_min();
         let lists = self.catalog.view().served_lists().map(|lists| lists.shared());

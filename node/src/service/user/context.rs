@@ -3,9 +3,10 @@
 //! `HOME_UNREACHABLE` is also reported if the user's consent could not be read. The switch then counts as off, so no
 //! stored signal is granted and none is dropped. The decision itself would give no reason for the poorer answer.
 
+use std::sync::Arc;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
-use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{
     AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
     PersonalizationToggle, ReasonCode, RequestFacts, SensitiveConsent, Service, Signal, SignalSet,
@@ -20,6 +21,7 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use super::access::LocalUser;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
+use crate::shards::OpenUser;
 
 /// Tells whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +47,7 @@ pub(in crate::service) struct UserContext {
     /// The user at home, if some holder of the rows answers.
     pub(in crate::service) at_home: Option<LocalUser>,
     /// The user's rows; `None` away from home.
-    pub(in crate::service) person: Option<Pinned<UserRecord>>,
+    pub(in crate::service) person: Option<Arc<OpenUser>>,
     /// A fresh consent receipt; `None` away from home.
     pub(in crate::service) receipt: Option<String>,
 }
@@ -95,7 +97,7 @@ impl UserContext {
     fn from_home(
         known: &KnownUser,
         blocked: Vec<ItemId>,
-        record: Pinned<UserRecord>,
+        record: Arc<OpenUser>,
         receipt: Option<String>,
     ) -> Self {
         Self {
@@ -200,7 +202,7 @@ impl UserAccess {
         receipt: Option<&str>,
         home: &DomainId,
     ) -> Result<Option<UserContext>, Failure> {
-        let LocalUser { key, shard } = user;
+        let shard = &user.shard;
         let (age_max, within) =
             (self.context.time_limits.consent_age_max, self.context.time_limits.read_timeout);
         if shard.group.ensure_fresh(age_max, within).await.is_err() {
@@ -213,8 +215,8 @@ impl UserAccess {
         {
             return Ok(None);
         }
-        let record = shard.read_user(key)?;
-        let open = self.context.open_local(&record)?;
+        let record = self.open_user(user)?;
+        let open = self.context.open_local(&record.record)?;
         let known = if *open == UserRecord::default() {
             self.read_known(user)?
         } else {
@@ -229,6 +231,11 @@ impl UserAccess {
         let blocked = open.blocked_items.iter().map(|block| block.item.clone()).collect();
         let receipt = self.issue_receipt(caller, &known, &open.blocked_items);
         Ok(Some(UserContext::from_home(&known, blocked, record, receipt)))
+    }
+
+    /// Returns a user's record, which stays open until it changes.
+    pub(in crate::service) fn open_user(&self, user: &LocalUser) -> Result<Arc<OpenUser>, Failure> {
+        self.shards.open_users.open_user(&user.shard, &user.key, &self.context.local_domain)
     }
 
     /// Returns the context from the app's receipt. Without a valid receipt, the choices count as unread.

@@ -1,5 +1,8 @@
 //! Scores by the lists of this domain.
 
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
 use bailiwick_core::ranking::{BlendPart, RowFilter, RowId, ScoreWeights};
 use bailiwick_learning::NeighborScores;
 
@@ -9,61 +12,83 @@ use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;
 
+/// The sums of the seeds' lists, before any is scaled.
+#[derive(Default)]
+pub(super) struct ListSums {
+    next: OnceLock<NeighborScores>,
+    adjacent: OnceLock<NeighborScores>,
+    orders: OnceLock<NeighborScores>,
+    taste: OnceLock<Vec<(NeighborScores, f32)>>,
+}
+
+impl ListSums {
+    pub(super) fn count_bytes(&self) -> usize {
+        let latest =
+            [&self.next, &self.adjacent, &self.orders].into_iter().filter_map(OnceLock::get);
+        let taste = self.taste.get().into_iter().flatten().map(|(sums, _)| sums);
+        latest.chain(taste).map(NeighborScores::count_bytes).sum()
+    }
+}
+
 /// The sum of the seeds' lists of one kind.
 pub(super) struct ListScores<'a> {
     lists: &'a RowBinding<ServedLists>,
-    scores: NeighborScores,
+    sums: Cow<'a, NeighborScores>,
+    /// The sum that scores 1.
+    unit: f32,
 }
 
 impl<'a> ListScores<'a> {
     pub(super) fn new(
         part: BlendPart,
         evidence: &Evidence<'a>,
-        seeds: &SeedItems,
+        seeds: &'a SeedItems,
         filter: &RowFilter<'_>,
     ) -> Option<Self> {
         let served = evidence.lists?;
         let (lists, users_min) = (&served.lists, served.lists.pair_users_min(evidence.floor));
         let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
         let number = |(row, weight)| Some((served.row_to_number(row)?, weight));
-        let sum_latest = |kind, most, fade| {
+        let sum_latest = |kept: &'a OnceLock<NeighborScores>, kind, most, fade| {
             let latest = seeds.latest_rows(most, fade).filter_map(number);
-            NeighborScores::from_history(kind, latest, users_min, shown)
+            let sums = kept.get_or_init(|| NeighborScores::sum_lists(kind, latest, users_min));
+            (Cow::Borrowed(sums), sums.find_unit(shown))
         };
-        let scores = match part {
-            BlendPart::Next => sum_latest(&lists.next, 30, |place| {
+        let ListSums { next, adjacent, orders, taste } = &seeds.sums.lists;
+        let (sums, unit) = match part {
+            BlendPart::Next => sum_latest(next, &lists.next, 30, |place| {
                 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()
             }),
-            BlendPart::Adjacent => sum_latest(&lists.adjacent, 10, |place| (-2.0 * place).exp()),
-            BlendPart::Orders => sum_latest(&lists.orders, 10, |place| (-place / 2.0).exp()),
+            BlendPart::Adjacent => {
+                sum_latest(adjacent, &lists.adjacent, 10, |place| (-2.0 * place).exp())
+            }
+            BlendPart::Orders => {
+                sum_latest(orders, &lists.orders, 10, |place| (-place / 2.0).exp())
+            }
             _ => {
                 let learned = Some(evidence.model_weights()).filter(|by| by.taken_together() > 0.0);
-                let (weights, taken) =
-                    (learned.unwrap_or(ScoreWeights::DEFAULT), seeds.weighted_rows());
-                lists.taste.score_taken_together(
-                    weights,
-                    taken.filter_map(number),
-                    users_min,
-                    shown,
-                )
+                let weights = learned.unwrap_or(ScoreWeights::DEFAULT);
+                let taken = seeds.weighted_rows().filter_map(number);
+                let parts = taste.get_or_init(|| lists.taste.sum_lists(weights, taken, users_min));
+                (Cow::Owned(lists.taste.mix_sums(weights, parts, shown)), 1.0)
             }
         };
-        Some(Self { lists: served, scores })
+        Some(Self { lists: served, sums, unit })
     }
 }
 
 impl RowScores for ListScores<'_> {
     fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
         let shown = |item| self.lists.number_to_row(item).is_some_and(|row| filter.allows(row));
-        let best = self.scores.top_items(wanted, shown).into_iter();
+        let best = self.sums.top_items(wanted, shown).into_iter();
         Ok(best.filter_map(|(item, _)| self.lists.number_to_row(item)).collect())
     }
 
     fn score(&self, row: RowId) -> f32 {
-        self.lists.row_to_number(row).map_or(0.0, |item| self.scores.score(item))
+        self.lists.row_to_number(row).map_or(0.0, |item| self.sums.score(item) / self.unit)
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.lists.number_to_row(self.scores.explanation_item(self.lists.row_to_number(row)?)?)
+        self.lists.number_to_row(self.sums.explanation_item(self.lists.row_to_number(row)?)?)
     }
 }

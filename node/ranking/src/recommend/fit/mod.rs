@@ -1,22 +1,45 @@
 //! The sources that fit items to seeds. Each pair of an occasion and a part of the blend is one source.
 
 mod lists;
+mod search;
 mod vectors;
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::sync::OnceLock;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
     BlendPart, CandidateSource, RowFilter, RowId, SourceError, SourceScore,
 };
-use bailiwick_learning::TextScores;
+use bailiwick_learning::{TextScores, TextSums};
 
-use self::lists::ListScores;
-use self::vectors::{ModelScores, VectorScores};
+use self::lists::{ListScores, ListSums};
+pub(super) use self::search::SearchBounds;
+use self::vectors::{ModelQuery, ModelScores, VectorQuery, VectorScores};
 use super::evidence::Evidence;
 use super::seeds::SeedItems;
 use super::source_table::FitKind;
-use crate::catalog::PassingRows;
+
+/// The work on a set of seeds that no filter changes. Each part is computed when a source first needs it.
+#[derive(Default)]
+pub(super) struct SeedSums {
+    lists: ListSums,
+    texts: OnceLock<TextSums>,
+    recent_texts: OnceLock<TextSums>,
+    model: OnceLock<Option<ModelQuery>>,
+    vectors: OnceLock<Option<VectorQuery>>,
+}
+
+impl SeedSums {
+    pub(super) fn count_bytes(&self) -> usize {
+        let texts = [&self.texts, &self.recent_texts].into_iter().filter_map(OnceLock::get);
+        texts.map(TextSums::count_bytes).sum::<usize>()
+            + self.lists.count_bytes()
+            + self.model.get().and_then(Option::as_ref).map_or(0, ModelQuery::count_bytes)
+            + self.vectors.get().and_then(Option::as_ref).map_or(0, VectorQuery::count_bytes)
+    }
+}
 
 /// The scores of all rows by one part, for one set of seeds.
 trait RowScores {
@@ -49,7 +72,7 @@ pub(super) struct FitSource<'a> {
     kind: &'static FitKind,
     evidence: &'a Evidence<'a>,
     seeds: &'a SeedItems,
-    passing: Option<&'a PassingRows>,
+    bounds: SearchBounds<'a>,
     only_reorders: bool,
     /// The scores. They are computed once it is known which rows may be shown.
     scores: OnceCell<Option<Box<dyn RowScores + 'a>>>,
@@ -60,10 +83,10 @@ impl<'a> FitSource<'a> {
         kind: &'static FitKind,
         evidence: &'a Evidence<'a>,
         seeds: &'a SeedItems,
-        passing: Option<&'a PassingRows>,
+        bounds: SearchBounds<'a>,
         only_reorders: bool,
     ) -> Self {
-        Self { kind, evidence, seeds, passing, only_reorders, scores: OnceCell::new() }
+        Self { kind, evidence, seeds, bounds, only_reorders, scores: OnceCell::new() }
     }
 
     fn compute_scores(
@@ -71,15 +94,20 @@ impl<'a> FitSource<'a> {
         wanted: usize,
         filter: &RowFilter<'_>,
     ) -> Option<Box<dyn RowScores + 'a>> {
-        let Self { evidence, seeds, passing, .. } = *self;
+        let Self { evidence, seeds, bounds, .. } = *self;
         let (texts, shown) = (evidence.catalog.texts(), |row| filter.allows(row));
         Some(match self.kind.part {
-            BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, passing)?),
-            BlendPart::Vectors => Box::new(VectorScores::new(evidence.catalog, seeds, passing)?),
-            BlendPart::Texts => Box::new(texts.score_history(seeds.weighted_rows(), wanted, shown)),
+            BlendPart::Model => Box::new(ModelScores::new(evidence, seeds, bounds)?),
+            BlendPart::Vectors => Box::new(VectorScores::new(evidence.catalog, seeds, bounds)?),
+            BlendPart::Texts => {
+                let sums =
+                    seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_rows()));
+                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
+            }
             BlendPart::RecentTexts => {
                 let latest = seeds.latest_rows(8, |place| (-place / 2.0).exp());
-                Box::new(texts.score_history(latest, wanted, shown))
+                let sums = seeds.sums.recent_texts.get_or_init(|| texts.sum_history(latest));
+                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
             }
             part => Box::new(ListScores::new(part, evidence, seeds, filter)?),
         })

@@ -1,12 +1,17 @@
 //! Scores by vectors: those that the model learned, and those that items came with.
 
-use bailiwick_ann::{Bitmap, Filter, LiveIndex};
+use std::cell::OnceCell;
+use std::collections::HashMap;
+
+use bailiwick_ann::VectorSpace;
 use bailiwick_core::math::{add_scaled, dot, normalize_vector};
 use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
-use bailiwick_learning::SimilarityScorer;
+use bailiwick_learning::{PooledHistory, SimilarityScorer};
+use parking_lot::Mutex;
 
 use super::RowScores;
-use crate::catalog::{CatalogView, PassingRows, RowBinding};
+use super::search::{IndexSearch, KeptHits, SearchBounds};
+use crate::catalog::{CatalogView, RowBinding};
 use crate::models::ServedModel;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::seeds::SeedItems;
@@ -14,49 +19,32 @@ use crate::recommend::seeds::SeedItems;
 /// The most seeds that may explain a candidate: by the items' own vectors, and by the model's longer ones.
 const EXPLAINING_SEEDS_MAX: usize = 50;
 const EXPLAINING_PAIRS_MAX: usize = 4;
-/// If at most one row in this many passes, the index gets them as a set. It can then score them instead of searching.
-const LISTED_SHARE: usize = 16;
+/// The most scores by the model that a set of seeds keeps. Each takes fifty products of vectors.
+const KEPT_SCORES_MAX: usize = 1500;
 
-/// A search in an index, whose numbers may differ from the catalog's rows.
-struct IndexSearch<'a> {
-    index: &'a LiveIndex,
-    query: &'a [f32],
-    passing: Option<&'a PassingRows>,
+/// The seeds in the model's vectors.
+pub(super) struct ModelQuery {
+    pooled: PooledHistory,
+    /// The seeds with their weights, ascending by row.
+    seeds: Vec<(RowId, f32)>,
+    hits: KeptHits,
+    scores: Mutex<HashMap<RowId, f32>>,
 }
 
-impl IndexSearch<'_> {
-    fn find_nearest(
-        &self,
-        wanted: usize,
-        filter: &RowFilter<'_>,
-        to_number: impl Fn(RowId) -> Option<u32>,
-        to_row: impl Fn(u32) -> Option<RowId>,
-    ) -> Result<Vec<RowId>, String> {
-        let search = |kept: Filter<'_>| {
-            let hits = self.index.search(self.query, wanted, wanted.max(self.index.ef()), kept);
-            let hits = hits.map_err(|error| error.to_string())?;
-            Ok(Vec::from_iter(hits.into_iter().filter_map(|hit| to_row(hit.row))))
-        };
-        if let Some(rows) = filter.passing_rows() {
-            let allowed = rows.iter().filter(|row| filter.allows(**row));
-            return search(Filter::Rows(&allowed.filter_map(|row| to_number(*row)).collect()));
-        }
-        if let Some(few) =
-            self.passing.filter(|rows| rows.count() * LISTED_SHARE <= self.index.len())
-        {
-            // The other filters seldom drop a row, so they check only the hits.
-            let mut hits =
-                search(Filter::Rows(&Bitmap::from_iter(few.iter().filter_map(&to_number))))?;
-            let found = hits.len();
-            hits.retain(|row| filter.allows(*row));
-            if found < wanted || hits.len() * 2 > wanted {
-                return Ok(hits);
-            }
-        }
-        let may_pass = |row: &RowId| self.passing.is_none_or(|rows| rows.contains(*row));
-        search(Filter::Where(&|number| {
-            to_row(number).filter(may_pass).is_some_and(|row| filter.allows(row))
-        }))
+impl ModelQuery {
+    fn new(evidence: &Evidence<'_>, model: &ServedModel, seeds: &SeedItems) -> Option<Self> {
+        let number = |(row, weight)| Some((evidence.model_number(row)?, weight));
+        let taken = seeds.weighted_rows().filter_map(number);
+        let pooled = SimilarityScorer::from_history(model.embeddings(), taken)?.into_pooled();
+        let mut seeds = Vec::from_iter(seeds.weighted_rows());
+        seeds.sort_unstable_by_key(|(row, _)| *row);
+        let scores = Mutex::new(HashMap::with_capacity(KEPT_SCORES_MAX));
+        Some(Self { pooled, seeds, hits: KeptHits::default(), scores })
+    }
+
+    pub(super) fn count_bytes(&self) -> usize {
+        let pairs = self.seeds.capacity() + 2 * KEPT_SCORES_MAX;
+        self.pooled.count_bytes() + pairs * size_of::<(RowId, f32)>() + KeptHits::BYTES_MAX
     }
 }
 
@@ -64,29 +52,24 @@ impl IndexSearch<'_> {
 pub(super) struct ModelScores<'a> {
     evidence: &'a Evidence<'a>,
     model: &'a RowBinding<ServedModel>,
+    query: &'a ModelQuery,
     scorer: SimilarityScorer<'a>,
-    /// The seeds with their weights, ascending by row.
-    seeds: Vec<(RowId, f32)>,
     occasion: Occasion,
-    passing: Option<&'a PassingRows>,
+    bounds: SearchBounds<'a>,
 }
 
 impl<'a> ModelScores<'a> {
     /// Returns `None` if no model knows any seed.
     pub(super) fn new(
         evidence: &'a Evidence<'a>,
-        seeds: &SeedItems,
-        passing: Option<&'a PassingRows>,
+        seeds: &'a SeedItems,
+        bounds: SearchBounds<'a>,
     ) -> Option<Self> {
         let model = evidence.catalog.served_model()?;
-        let number = |(row, weight)| Some((evidence.model_number(row)?, weight));
-        let scorer = SimilarityScorer::from_history(
-            model.embeddings(),
-            seeds.weighted_rows().filter_map(number),
-        )?;
-        let (occasion, mut seeds) = (seeds.occasion, Vec::from_iter(seeds.weighted_rows()));
-        seeds.sort_unstable_by_key(|(row, _)| *row);
-        Some(Self { evidence, model, scorer, seeds, occasion, passing })
+        let query =
+            seeds.sums.model.get_or_init(|| ModelQuery::new(evidence, model, seeds)).as_ref()?;
+        let scorer = SimilarityScorer::from_pooled(model.embeddings(), &query.pooled);
+        Some(Self { evidence, model, query, scorer, occasion: seeds.occasion, bounds })
     }
 
     /// Returns the seeds that enough users took together with a row. No reason may name another one.
@@ -96,9 +79,11 @@ impl<'a> ModelScores<'a> {
         let joined =
             served.lists.taste.filter.supported_neighbors(served.row_to_number(row)?, users_min);
         let to_seed = |(item, _)| {
-            let place =
-                self.seeds.binary_search_by_key(&served.number_to_row(item)?, |(row, _)| *row);
-            let &(row, weight) = self.seeds.get(place.ok()?)?;
+            let place = self
+                .query
+                .seeds
+                .binary_search_by_key(&served.number_to_row(item)?, |(row, _)| *row);
+            let &(row, weight) = self.query.seeds.get(place.ok()?)?;
             Some((self.evidence.model_number(row)?, weight))
         };
         Some(joined.filter_map(to_seed).take(EXPLAINING_PAIRS_MAX).collect())
@@ -111,17 +96,23 @@ impl RowScores for ModelScores<'_> {
         let to_row =
             |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
         let (index, query) = (self.model.index(), self.scorer.index_query());
-        IndexSearch { index, query, passing: self.passing }
+        let (catalog, kept) = (self.evidence.catalog, &self.query.hits);
+        IndexSearch { catalog, index, query, kept, bounds: self.bounds }
             .find_nearest(wanted, filter, to_number, to_row)
     }
 
     fn score(&self, row: RowId) -> f32 {
-        self.evidence.model_number(row).map_or(0.0, |number| self.scorer.score(number))
+        let Some(number) = self.evidence.model_number(row) else { return 0.0 };
+        let mut kept = self.query.scores.lock();
+        if kept.len() >= KEPT_SCORES_MAX {
+            kept.clear();
+        }
+        *kept.entry(row).or_insert_with(|| self.scorer.score(number))
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        if self.occasion == Occasion::InView && self.seeds.len() == 1 {
-            return self.seeds.first().map(|(row, _)| *row);
+        if self.occasion == Occasion::InView && self.query.seeds.len() == 1 {
+            return self.query.seeds.first().map(|(row, _)| *row);
         }
         let target = self.evidence.model_number(row)?;
         self.model
@@ -129,74 +120,98 @@ impl RowScores for ModelScores<'_> {
     }
 }
 
-/// The cosine with the seeds by the items' own vectors, after the catalog's mean is taken from all of them.
-pub(super) struct VectorScores<'a> {
-    catalog: &'a CatalogView<'a>,
+/// The seeds in the items' own vectors, after the catalog's mean is taken from all of them.
+pub(super) struct VectorQuery {
     mean: Vec<f32>,
     /// The direction of the seeds, seen from the mean.
-    query: Vec<f32>,
-    /// The products of the mean with the query, and with itself.
+    direction: Vec<f32>,
+    /// The products of the mean with that direction, and with itself.
     mean_products: [f32; 2],
     /// The newest seeds, each with its weight and the product of its vector with the mean.
     seeds: Vec<(RowId, f32, f32)>,
-    passing: Option<&'a PassingRows>,
+    hits: KeptHits,
+}
+
+impl VectorQuery {
+    fn new(catalog: &CatalogView<'_>, seeds: &SeedItems) -> Option<Self> {
+        let mean = catalog.mean_vector();
+        let (mut direction, mut total, mut newest) = (vec![0.0; mean.len()], 0.0, Vec::new());
+        for seed in &seeds.items {
+            let Some(vector) = catalog.vector(seed.row) else { continue };
+            let weight = seed.weight * (0.3 + 0.7 / f32::from(seed.place + 1));
+            add_scaled(&mut direction, vector, weight);
+            total += weight;
+            if weight > 0.0 && newest.len() < EXPLAINING_SEEDS_MAX {
+                newest.push((seed.row, weight, dot(vector, &mean)));
+            }
+        }
+        add_scaled(&mut direction, &mean, -total);
+        let has_direction = normalize_vector(&mut direction) > f32::EPSILON;
+        let mean_products = [dot(&mean, &direction), dot(&mean, &mean)];
+        let hits = KeptHits::default();
+        has_direction.then_some(Self { mean, direction, mean_products, seeds: newest, hits })
+    }
+
+    pub(super) fn count_bytes(&self) -> usize {
+        let seeds = self.seeds.capacity() * size_of::<(RowId, f32, f32)>();
+        2 * size_of_val(&*self.mean) + seeds + KeptHits::BYTES_MAX
+    }
+}
+
+/// The cosine with the seeds by the items' own vectors.
+pub(super) struct VectorScores<'a> {
+    catalog: &'a CatalogView<'a>,
+    space: &'a VectorSpace,
+    query: &'a VectorQuery,
+    /// The vectors of the query's seeds.
+    seed_vectors: OnceCell<Vec<&'a [f32]>>,
+    bounds: SearchBounds<'a>,
 }
 
 impl<'a> VectorScores<'a> {
     /// Returns `None` if no seed has a vector.
     pub(super) fn new(
         catalog: &'a CatalogView<'a>,
-        seeds: &SeedItems,
-        passing: Option<&'a PassingRows>,
+        seeds: &'a SeedItems,
+        bounds: SearchBounds<'a>,
     ) -> Option<Self> {
-        catalog.item_index()?;
-        let mean = catalog.mean_vector();
-        let (mut query, mut total, mut newest) = (vec![0.0; mean.len()], 0.0, Vec::new());
-        for seed in &seeds.items {
-            let Some(vector) = catalog.vector(seed.row) else { continue };
-            let weight = seed.weight * (0.3 + 0.7 / f32::from(seed.place + 1));
-            add_scaled(&mut query, vector, weight);
-            total += weight;
-            if weight > 0.0 && newest.len() < EXPLAINING_SEEDS_MAX {
-                newest.push((seed.row, weight, dot(vector, &mean)));
-            }
-        }
-        add_scaled(&mut query, &mean, -total);
-        let has_direction = normalize_vector(&mut query) > f32::EPSILON;
-        let mean_products = [dot(&mean, &query), dot(&mean, &mean)];
-        has_direction.then_some(Self {
-            catalog,
-            mean,
-            query,
-            mean_products,
-            seeds: newest,
-            passing,
-        })
+        let space = catalog.item_index()?.space();
+        let query = seeds.sums.vectors.get_or_init(|| VectorQuery::new(catalog, seeds)).as_ref()?;
+        Some(Self { catalog, space, query, seed_vectors: OnceCell::new(), bounds })
     }
 }
 
 impl RowScores for VectorScores<'_> {
     /// The index has the vectors as they were sent. The mean lowers all their products with the query alike.
     fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, String> {
-        let Some(index) = self.catalog.item_index() else { return Ok(Vec::new()) };
-        IndexSearch { index, query: &self.query, passing: self.passing }
+        let Self { catalog, query, bounds, .. } = *self;
+        let Some(index) = catalog.item_index() else { return Ok(Vec::new()) };
+        IndexSearch { catalog, index, query: &query.direction, kept: &query.hits, bounds }
             .find_nearest(wanted, filter, Some, Some)
     }
 
     fn score(&self, row: RowId) -> f32 {
         let Some(vector) = self.catalog.vector(row) else { return 0.0 };
-        let [with_query, squared] = self.mean_products;
-        let length = (1.0 - 2.0 * dot(vector, &self.mean) + squared).max(f32::EPSILON).sqrt();
-        ((dot(vector, &self.query) - with_query) / length).min(1.0)
+        let VectorQuery { mean, direction, mean_products: [with_direction, squared], .. } =
+            self.query;
+        let [by_mean, by_direction] =
+            [mean, direction].map(|other| self.space.score(vector, other));
+        let length = (1.0 - 2.0 * by_mean + squared).max(f32::EPSILON).sqrt();
+        ((by_direction - with_direction) / length).min(1.0)
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        let target = self.catalog.vector(row)?;
-        let offset = self.mean_products[1] - dot(target, &self.mean);
-        let share = |&(by, weight, with_mean): &(RowId, f32, f32)| {
-            let share = weight * (dot(self.catalog.vector(by)?, target) - with_mean + offset);
+        let VectorQuery { mean, seeds, mean_products: [_, squared], .. } = self.query;
+        let (catalog, target) = (self.catalog, self.catalog.vector(row)?);
+        let vectors = self.seed_vectors.get_or_init(|| {
+            seeds.iter().map(|(by, ..)| catalog.vector(*by).unwrap_or_default()).collect()
+        });
+        let offset = squared - self.space.score(target, mean);
+        let share = |(&(by, weight, with_mean), vector): (&(RowId, f32, f32), &&[f32])| {
+            let share = weight * (self.space.score(vector, target) - with_mean + offset);
             (share > 0.0).then_some((by, share))
         };
-        self.seeds.iter().filter_map(share).max_by(|a, b| a.1.total_cmp(&b.1)).map(|(by, _)| by)
+        let shares = seeds.iter().zip(vectors).filter_map(share);
+        shares.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(by, _)| by)
     }
 }

@@ -17,14 +17,15 @@ pub(super) use query::QuerySource;
 pub(super) use trending::TrendSource;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
     CandidateSource, ItemLookup, RowFilter, RowId, SourceError, SourceScore,
 };
 
 use super::history::InterestProfile;
+use super::popular::PopularRows;
 use super::source_table;
 use crate::catalog::{CatalogView, PassingRows};
 
@@ -70,14 +71,6 @@ fn score_by_rank(
     scored.map(|(row, place)| (row, source_score(place))).collect()
 }
 
-/// Returns the rows of popular items, most popular first.
-fn popular_rows<'a>(
-    catalog: &'a CatalogView<'a>,
-    ranked: &'a [(ItemId, f64)],
-) -> impl Iterator<Item = RowId> + 'a {
-    ranked.iter().filter_map(|(item, _)| catalog.find_row(item))
-}
-
 /// Returns the rows of a category, or those of them that are known to pass the filter.
 fn rows_in_category<'a>(
     catalog: &'a CatalogView<'a>,
@@ -100,12 +93,9 @@ fn is_in_category(catalog: &CatalogView<'_>, row: RowId, category: &str) -> bool
 }
 
 /// The released popularity of the domain. A count of fewer than `k_min` users is rounded.
-pub(super) struct PopularSource<'a> {
-    pub(super) catalog: &'a CatalogView<'a>,
-    pub(super) ranked: &'a [(ItemId, f64)],
-}
+pub(super) struct PopularSource(pub(super) Arc<PopularRows>);
 
-impl CandidateSource for PopularSource<'_> {
+impl CandidateSource for PopularSource {
     fn name(&self) -> &'static str {
         source_table::POPULAR
     }
@@ -115,34 +105,20 @@ impl CandidateSource for PopularSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let top = self.ranked.first().map_or(1.0, |(_, weight)| weight.max(f64::MIN_POSITIVE));
-        let rows = self.ranked.iter().filter_map(|(item, weight)| {
-            let row = self.catalog.find_row(item).filter(|row| filter.allows(*row))?;
-            let score = share_to_f32(*weight / top);
-            Some((
-                row,
-                SourceScore {
-                    source: source_table::POPULAR,
-                    signal: Some(Signal::Aggregate),
-                    score,
-                    explanation_item: None,
-                },
-            ))
-        });
-        Ok(rows.take(wanted).collect())
+        let to_candidate = |&(row, score): &(RowId, f32)| {
+            let (source, signal) = (source_table::POPULAR, Some(Signal::Aggregate));
+            (row, SourceScore { source, signal, score, explanation_item: None })
+        };
+        let allowed = self.0.ranked.iter().filter(|(row, _)| filter.allows(*row));
+        Ok(allowed.take(wanted).map(to_candidate).collect())
     }
-}
-
-#[allow(clippy::cast_possible_truncation)] // 0 to 1
-fn share_to_f32(share: f64) -> f32 {
-    share.clamp(0.0, 1.0) as f32
 }
 
 /// The category in view: first its popular items, then its others.
 pub(super) struct CategorySource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) category: &'a str,
-    pub(super) popular: &'a [(ItemId, f64)],
+    pub(super) popular: Arc<PopularRows>,
 }
 
 impl CandidateSource for CategorySource<'_> {
@@ -155,10 +131,8 @@ impl CandidateSource for CategorySource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let inside =
-            |row: &RowId| is_in_category(self.catalog, *row, self.category) && filter.allows(*row);
-        let mut rows: Vec<RowId> =
-            popular_rows(self.catalog, self.popular).filter(inside).take(wanted).collect();
+        let popular = self.popular.rows_in_category(self.catalog, self.category);
+        let mut rows = Vec::from_iter(filter.select(popular.iter().copied()).take(wanted));
         if rows.len() < wanted {
             let listed: BTreeSet<RowId> = rows.iter().copied().collect();
             let others = rows_in_category(self.catalog, self.category, filter);
@@ -176,7 +150,7 @@ pub(super) struct InterestSource<'a> {
     pub(super) interests: &'a InterestProfile,
     /// Whether an item in view chooses the slate.
     pub(super) only_reorders: bool,
-    pub(super) popular: &'a [(ItemId, f64)],
+    pub(super) popular: Arc<PopularRows>,
 }
 
 impl InterestSource<'_> {
@@ -218,8 +192,7 @@ impl CandidateSource for InterestSource<'_> {
             return Ok(Vec::new());
         }
         let inside = |row: &RowId| self.is_match(*row) && filter.allows(*row);
-        let mut rows: Vec<RowId> =
-            popular_rows(self.catalog, self.popular).filter(inside).take(wanted).collect();
+        let mut rows: Vec<RowId> = self.popular.list_rows().filter(inside).take(wanted).collect();
         if rows.len() < wanted {
             let mut listed: BTreeSet<RowId> = rows.iter().copied().collect();
             let chosen = self.interests.categories.iter();
@@ -307,13 +280,14 @@ impl CandidateSource for EditorialSource<'_> {
         let ranked = |row: &RowId| {
             self.catalog.metadata(*row).is_some_and(|metadata| metadata.editorial_rank.is_some())
         };
+        let mut rows = Vec::from_iter(filter.select(self.catalog.editorial_rows()).take(wanted));
+        let chosen_count = rows.len();
         let newest = newest_passing(self.catalog, self.passing).filter(|row| !ranked(row));
-        let rows = filter.select(self.catalog.editorial_rows().chain(newest));
-        let mut found = score_by_rank(source_table::EDITORIAL, None, rows, wanted);
-        found
-            .iter_mut()
-            .filter(|(row, _)| !ranked(row))
-            .for_each(|(_, score)| score.source = source_table::CATALOG);
+        rows.extend(filter.select(newest).take(wanted - chosen_count));
+        let mut found = score_by_rank(source_table::EDITORIAL, None, rows.into_iter(), wanted);
+        for (_, score) in found.iter_mut().skip(chosen_count) {
+            score.source = source_table::CATALOG;
+        }
         Ok(found)
     }
 }

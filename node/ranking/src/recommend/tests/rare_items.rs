@@ -52,12 +52,12 @@ fn the_items_of_a_rare_category_are_found_without_the_others() {
 fn declared_creators_and_languages_are_found_among_unpopular_items() {
     let item_catalog = dated();
     let catalog = item_catalog.view();
-    let popular = [(name(9), 5.0)];
+    let popular = crate::recommend::PopularItems::from(vec![(name(9), 5.0)]);
     let find = |interests: InterestProfile| {
         let source = InterestSource {
             catalog: &catalog,
             interests: &interests,
-            popular: &popular,
+            popular: popular.find_rows(&catalog),
             only_reorders: false,
         };
         let found = source.find_candidates(100, &RowFilter::new(&|_| true)).unwrap();

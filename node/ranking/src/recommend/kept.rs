@@ -1,0 +1,114 @@
+//! The data that rankings derive from one history, kept for the next request.
+//!
+//! No kept value depends on a request's session, filters or page. A request with kept values runs the same code as one
+//! without, so both get the same answer.
+
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::policy::{AlgorithmVariant, SignalSet, SupportFloor};
+use bailiwick_core::ranking::RowSet;
+use parking_lot::Mutex;
+
+use super::seeds::SeedItems;
+use super::{RecommendationInput, UserHistory};
+use crate::catalog::CatalogView;
+
+/// Seeds fade in steps of this time. A step takes less than 0.003 % of a weight.
+const FADING_STEP_MS: i64 = 10 * 60 * 1000;
+
+/// A value that is derived again when its basis changes.
+pub struct KeptValue<B, T>(Mutex<Option<(B, Arc<T>)>>);
+
+impl<B, T> Default for KeptValue<B, T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<B: PartialEq, T> KeptValue<B, T> {
+    /// Returns the value for a basis. It replaces that of another basis.
+    pub fn get_or_derive(&self, basis: B, derive: impl FnOnce() -> T) -> Arc<T> {
+        let mut kept = self.0.lock();
+        match &*kept {
+            Some((own, value)) if *own == basis => Arc::clone(value),
+            _ => Arc::clone(&kept.insert((basis, Arc::new(derive()))).1),
+        }
+    }
+
+    /// Returns the value of the last basis.
+    pub fn get_last(&self) -> Option<Arc<T>> {
+        self.0.lock().as_ref().map(|(_, value)| Arc::clone(value))
+    }
+}
+
+/// Everything besides the history that [`HistoryRows`] depend on.
+#[derive(PartialEq)]
+struct HistoryBasis {
+    catalog_revision: u64,
+    /// The generation of the item index, and the width of its searches.
+    index_state: Option<(u64, usize)>,
+    faded_to: UnixMillis,
+    variant: AlgorithmVariant,
+    granted_signals: SignalSet,
+    floor: SupportFloor,
+}
+
+/// The rows of a history. Each part is derived when a request first needs it.
+#[derive(Default)]
+pub(super) struct HistoryRows {
+    pub(super) seeds: OnceLock<Arc<SeedItems>>,
+    pub(super) seen: OnceLock<RowSet>,
+    pub(super) blocked: OnceLock<RowSet>,
+}
+
+/// A history, with the data that rankings in one catalog have derived from it.
+#[derive(Default)]
+pub struct KeptHistory {
+    history: UserHistory,
+    rows: KeptValue<HistoryBasis, HistoryRows>,
+}
+
+impl From<UserHistory> for KeptHistory {
+    fn from(history: UserHistory) -> Self {
+        Self { history, rows: KeptValue::default() }
+    }
+}
+
+impl Deref for KeptHistory {
+    type Target = UserHistory;
+
+    fn deref(&self) -> &UserHistory {
+        &self.history
+    }
+}
+
+impl KeptHistory {
+    /// Returns the bytes of the derived data, without those of the history itself.
+    pub fn count_derived_bytes(&self) -> usize {
+        let Some(rows) = self.rows.get_last() else { return 0 };
+        let sets = [&rows.seen, &rows.blocked].into_iter().filter_map(OnceLock::get);
+        sets.map(|set| size_of_val(set.as_slice())).sum::<usize>()
+            + rows.seeds.get().map_or(0, |seeds| seeds.count_bytes())
+    }
+}
+
+impl RecommendationInput<'_> {
+    /// Returns the time to which seeds have faded: the end of the current step.
+    pub(super) fn faded_to(&self) -> UnixMillis {
+        self.now.plus_ms(FADING_STEP_MS - self.now.0.rem_euclid(FADING_STEP_MS))
+    }
+
+    pub(super) fn find_history_rows(&self, catalog: &CatalogView<'_>) -> Arc<HistoryRows> {
+        let basis = HistoryBasis {
+            catalog_revision: catalog.revision(),
+            index_state: catalog.item_index().map(|index| (index.generation(), index.ef())),
+            faded_to: self.faded_to(),
+            variant: self.decision.variant,
+            granted_signals: self.decision.granted_signals,
+            floor: self.decision.support_floor(),
+        };
+        self.history.rows.get_or_derive(basis, HistoryRows::default)
+    }
+}

@@ -1,0 +1,228 @@
+//! The users who asked lately, with their rows opened and all that rankings have derived from them.
+//!
+//! A replica drops a user as it applies a change of their rows, before anybody who waits for that change wakes up. So an
+//! open user is as fresh as the replica, and an erasure leaves nothing here. Rows from other nodes are never kept, since
+//! nothing would tell of their change.
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::ItemId;
+use bailiwick_core::pinned::{LocalDomain, Pinned};
+use bailiwick_core::policy::SignalSet;
+use bailiwick_node_ranking::recommend::{KeptHistory, KeptValue};
+use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::{UserCache, UserRecord};
+use bailiwick_proto::failure::Failure;
+use lru::LruCache;
+use parking_lot::Mutex;
+
+use super::UserShard;
+
+/// The most bytes of all open users of a node.
+const OPEN_BYTES_MAX: usize = 64 << 20;
+/// An upper bound of the bytes of a user who has no items, and of those of each item besides its id.
+const USER_BYTES: usize = 2048;
+const ITEM_BYTES: usize = 192;
+
+/// A user's record, and the history that the last ranking read.
+pub(crate) struct OpenUser {
+    pub(crate) key: UserKey,
+    pub(crate) record: Pinned<UserRecord>,
+    /// The history by the granted signals and the blocks from home.
+    pub(crate) history: KeptValue<(SignalSet, Vec<ItemId>), KeptHistory>,
+    /// The bytes of the record and of the history, which has its texts again.
+    stored_bytes: usize,
+}
+
+impl OpenUser {
+    fn count_bytes(&self) -> usize {
+        let of_history = |history: Arc<KeptHistory>| {
+            let blocked = history.blocked.iter().map(ItemId::as_str);
+            count_text_bytes(blocked) + history.count_derived_bytes()
+        };
+        self.stored_bytes + self.history.get_last().map_or(0, of_history)
+    }
+}
+
+fn count_text_bytes<'a>(texts: impl Iterator<Item = &'a str>) -> usize {
+    texts.map(|text| ITEM_BYTES + 2 * text.len()).sum()
+}
+
+fn count_stored_bytes(UserRecord { profile, interests, blocked_items, .. }: &UserRecord) -> usize {
+    let items = (profile.explicit.iter().chain(&profile.behavior).map(|entry| &entry.item))
+        .chain(profile.older_items.iter().chain(&profile.follows))
+        .chain(blocked_items.iter().map(|block| &block.item));
+    let names = [&interests.categories, &interests.creators, &interests.languages];
+    let texts = names.into_iter().flatten().map(String::as_str).chain(items.map(ItemId::as_str));
+    USER_BYTES + count_text_bytes(texts)
+}
+
+struct CacheState {
+    /// Each user with their bytes.
+    users: LruCache<UserKey, (Arc<OpenUser>, usize)>,
+    bytes: usize,
+    /// The changes so far, by the first byte of a user's key. A user who may have changed during a read is not kept.
+    change_counts: [u64; 256],
+}
+
+impl CacheState {
+    #[expect(clippy::indexing_slicing, reason = "each byte has its count")]
+    fn change_count_of(&mut self, key: &UserKey) -> &mut u64 {
+        &mut self.change_counts[usize::from(key.as_bytes()[0])]
+    }
+
+    fn remove_user(&mut self, key: &UserKey) {
+        self.bytes -= self.users.pop(key).map_or(0, |(_, bytes)| bytes);
+    }
+
+    fn put_user(&mut self, user: &Arc<OpenUser>, bytes: usize, bytes_max: usize) {
+        self.remove_user(&user.key);
+        self.users.put(user.key, (Arc::clone(user), bytes));
+        self.bytes += bytes;
+        while self.bytes > bytes_max
+            && let Some((_, (_, bytes))) = self.users.pop_lru()
+        {
+            self.bytes -= bytes;
+        }
+    }
+}
+
+/// The open users of a node. If they take too many bytes, the one who asked longest ago goes.
+pub(crate) struct OpenUsers {
+    state: Mutex<CacheState>,
+    bytes_max: usize,
+}
+
+impl Default for OpenUsers {
+    fn default() -> Self {
+        let state = CacheState { users: LruCache::unbounded(), bytes: 0, change_counts: [0; _] };
+        Self { state: Mutex::new(state), bytes_max: OPEN_BYTES_MAX }
+    }
+}
+
+impl std::fmt::Debug for OpenUsers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("OpenUsers")
+    }
+}
+
+impl OpenUsers {
+    /// Returns a user as the shard has them now.
+    pub(crate) fn open_user(
+        &self,
+        shard: &UserShard,
+        key: &UserKey,
+        local: &LocalDomain,
+    ) -> Result<Arc<OpenUser>, Failure> {
+        let is_replica = || shard.group.replica().is_some();
+        self.find_or_read(key, local, is_replica, || shard.read_user(key))
+    }
+
+    fn find_or_read(
+        &self,
+        key: &UserKey,
+        local: &LocalDomain,
+        is_replica: impl Fn() -> bool,
+        read: impl FnOnce() -> Result<Pinned<UserRecord>, Failure>,
+    ) -> Result<Arc<OpenUser>, Failure> {
+        let mut changes_before = None;
+        if is_replica() {
+            let mut state = self.state.lock();
+            if let Some((user, _)) = state.users.get(key) {
+                return Ok(Arc::clone(user));
+            }
+            changes_before = Some(*state.change_count_of(key));
+        }
+        let record = read()?;
+        let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
+        let user =
+            Arc::new(OpenUser { key: *key, record, history: KeptValue::default(), stored_bytes });
+        let (is_replica, mut state) = (is_replica(), self.state.lock());
+        if is_replica && changes_before == Some(*state.change_count_of(key)) {
+            state.put_user(&user, stored_bytes, self.bytes_max);
+        }
+        Ok(user)
+    }
+
+    /// Counts the bytes that a ranking has added to a user.
+    pub(crate) fn recount_bytes(&self, user: &Arc<OpenUser>) {
+        let (bytes, mut state) = (user.count_bytes(), self.state.lock());
+        let kept = state.users.peek(&user.key);
+        if kept.is_some_and(|(kept, counted)| Arc::ptr_eq(kept, user) && *counted != bytes) {
+            state.put_user(user, bytes, self.bytes_max);
+        }
+    }
+
+    /// Returns the bytes of all open users.
+    pub(crate) fn count_bytes(&self) -> usize {
+        self.state.lock().bytes
+    }
+}
+
+impl UserCache for OpenUsers {
+    fn forget_user(&self, user: &UserKey) {
+        let mut state = self.state.lock();
+        *state.change_count_of(user) += 1;
+        state.remove_user(user);
+    }
+
+    fn forget_all(&self) {
+        let mut state = self.state.lock();
+        state.change_counts.iter_mut().for_each(|count| *count += 1);
+        state.users.clear();
+        state.bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: u8) -> UserKey {
+        UserKey::from_bytes([number; 32])
+    }
+
+    /// Opens a user, and returns whether that read their rows.
+    fn reads_rows(
+        cache: &OpenUsers,
+        number: u8,
+        is_replica: bool,
+        meanwhile: impl FnOnce(),
+    ) -> bool {
+        let (local, mut has_read) = (LocalDomain::from_certificate("eu".parse().unwrap()), false);
+        let read = || {
+            meanwhile();
+            has_read = true;
+            Ok(Pinned::new(local.domain().clone(), UserRecord::default()))
+        };
+        cache.find_or_read(&key(number), &local, || is_replica, read).unwrap();
+        has_read
+    }
+
+    #[test]
+    fn a_user_is_read_again_after_a_change_even_if_it_came_during_the_read() {
+        let cache = OpenUsers::default();
+        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(1))));
+        assert!(reads_rows(&cache, 1, true, || cache.forget_all()));
+        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(2))));
+        assert!(!reads_rows(&cache, 1, true, || ()));
+        cache.forget_user(&key(1));
+        assert_eq!(cache.count_bytes(), 0);
+        assert!(reads_rows(&cache, 1, true, || ()));
+    }
+
+    #[test]
+    fn the_rows_of_another_node_are_not_kept() {
+        let cache = OpenUsers::default();
+        let reads = [false, true, false].map(|is_replica| reads_rows(&cache, 1, is_replica, || ()));
+        assert_eq!(reads, [true; 3]);
+    }
+
+    #[test]
+    fn beyond_the_bound_the_user_who_asked_longest_ago_goes() {
+        let cache = OpenUsers { bytes_max: 2 * USER_BYTES, ..OpenUsers::default() };
+        let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, true, || ()));
+        assert_eq!(reads, [true, true, false, true, false, true]);
+        assert_eq!(cache.count_bytes(), 2 * USER_BYTES);
+    }
+}
