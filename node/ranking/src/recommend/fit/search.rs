@@ -12,12 +12,12 @@ const KEPT_HITS: usize = 128;
 /// If at most one row in this many passes, the index gets them as a set. It can then score them instead of searching.
 const LISTED_SHARE: usize = 16;
 
-/// What a search knows about a request's filters without asking them.
+/// The facts about a request's filters that a search has without asking them.
 #[derive(Clone, Copy, Default)]
 pub(in crate::recommend) struct SearchBounds<'a> {
     /// The only rows that can pass.
     pub(in crate::recommend) passing: Option<&'a PassingRows>,
-    /// All rows of the seeds' history, if none of them passes.
+    /// All rows of the seeds' history, if the filters drop them all.
     pub(in crate::recommend) seen: Option<&'a RowSet>,
 }
 
