@@ -399,6 +399,14 @@ mod tests {
             Err(TokenRefusal::Expired)
         );
 
+        let replaced = ServerKey { signer: thief.public_key().as_ref().into(), ..record.clone() };
+        verifier.adopt_server_keys(3, &[replaced]);
+        assert_eq!(
+            verifier.verify(&mint(&pair), NOW),
+            Err(TokenRefusal::Signature),
+            "it is cached"
+        );
+
         verifier.adopt_server_keys(2, &[ServerKey { is_revoked: true, ..record }]);
         assert_eq!(verifier.verify(&mint(&pair), NOW), Err(TokenRefusal::RevokedServerKey));
     }

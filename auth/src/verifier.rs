@@ -98,6 +98,12 @@ impl TokenVerifier {
     pub fn verify(&self, token: &str, now: UnixMillis) -> Result<VerifiedToken, TokenRefusal> {
         if let Some(cached) = self.verified_tokens.get(token) {
             if let Some(minter) = self.find_minter(&cached.claims)? {
+                // The domain may have replaced its key since.
+                if minter.signer.key.try_get_as_bytes().ok()
+                    != cached.key.key.try_get_as_bytes().ok()
+                {
+                    return Err(TokenRefusal::Signature);
+                }
                 return minter.check_minted(&cached.claims, now);
             }
             let issuer = self.find_issuer(&cached.claims)?;

@@ -20,7 +20,7 @@ use crate::registry::NodeRegistry;
 use crate::signing::domain::statement_message;
 use crate::signing::keys::hash_parts;
 use crate::staff::DomainStaff;
-use crate::{DomainRecord, LedgerRefusal, NodeRecord, PublicKey, sha256_hex};
+use crate::{DomainRecord, KeyChange, LedgerRefusal, NodeRecord, PublicKey, sha256_hex};
 
 /// The domain that makes a statement, and the time by its clocks.
 pub(crate) struct StatementOrigin {
@@ -52,7 +52,8 @@ pub struct Ledger {
     /// The hash of each row from before the first statement, by its key.
     unsigned_rows: BTreeMap<Vec<u8>, [u8; 32]>,
     pub(crate) entries: Vec<Arc<ChainedEntry>>,
-    pub(crate) domain_keys: BTreeMap<DomainId, PublicKey>,
+    pub(crate) first_keys: BTreeMap<DomainId, PublicKey>,
+    pub(crate) key_changes: Vec<KeyChange>,
     pub(crate) registry: NodeRegistry,
     pub(crate) machines: MachineRecords,
     pub(crate) packs: PackArchive,
@@ -89,11 +90,15 @@ impl Ledger {
             (None, Some(Content::Join(key))) => PublicKey::from_slice(key)?,
             (None, _) => return Err(LedgerRefusal::UnknownDomain(origin.domain)),
         };
-        key.verify(&statement_message(statement), &statement.signature)?;
         let mut earlier =
             self.entries.iter().filter_map(|chained| chained.entry.statement.as_ref());
         let is_new =
             earlier.all(|other| other.domain != statement.domain || other.body != statement.body);
+        if statement.key_number == self.key_number(&origin.domain) {
+            key.verify(&statement_message(statement), &statement.signature)?;
+        } else if is_new {
+            return Err(LedgerRefusal::OtherKey);
+        }
         require(is_new, LedgerRefusal::AlreadyStated)?;
         let entry = LedgerEntry { statement: Some(statement.clone()), ..LedgerEntry::default() };
         Ok(match self.judge_content(&origin, &content.ok_or(LedgerRefusal::NewerRelease)?)? {
@@ -159,7 +164,7 @@ impl Ledger {
         let domain = &origin.domain;
         match content? {
             Content::Join(key) => {
-                self.domain_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
+                self.first_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
             }
             Content::Settings(settings) => {
                 self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
@@ -269,16 +274,11 @@ impl Ledger {
         own.is_some_and(|own| own.digest == *other.digest)
     }
 
-    /// Returns the key with which a domain's nodes sign.
-    #[must_use]
-    pub fn domain_key(&self, domain: &DomainId) -> Option<PublicKey> {
-        self.domain_keys.get(domain).copied()
-    }
-
     /// Returns the name by which staff address a domain. It differs between clusters, even if they share a name.
     #[must_use]
     pub fn audience(&self, domain: &DomainId) -> String {
-        let fingerprint = self.domain_key(domain).map(|key| sha256_hex(&key.0)).unwrap_or_default();
+        let fingerprint =
+            self.first_keys.get(domain).map(|key| sha256_hex(&key.0)).unwrap_or_default();
         format!("{domain}@{fingerprint:.16}")
     }
 

@@ -13,6 +13,7 @@ mod ledger;
 mod machines;
 mod owners;
 mod packs;
+mod receipt_keys;
 mod refusal;
 mod registry;
 mod report;
@@ -24,10 +25,11 @@ mod tests;
 
 pub use default_packs::{DEFAULT_PACK_FILES, default_packs};
 pub use ledger::Ledger;
+pub use receipt_keys::{DomainKey, KeyChange, describe_later_key, read_stated_key};
 pub use refusal::LedgerRefusal;
 pub use registry::{DomainRecord, NodeRecord};
 pub use retention::RetentionLaw;
-pub use signing::domain::{DomainSigner, ProvenBytes, read_joining_key};
+pub use signing::domain::{DomainSigner, ProvenBytes};
 pub use signing::keys::{PublicKey, SigningKey, sha256_hex};
 pub use signing::owners_file::{DomainOwners, OWNERS_FILE, OwnersFile};
 pub use signing::statement::{

@@ -10,7 +10,7 @@ use bailiwick_proto::v1::ServerKey;
 
 use crate::ledger::StatementOrigin;
 use crate::refusal::require;
-use crate::{Ledger, LedgerRefusal};
+use crate::{KeyChange, Ledger, LedgerRefusal, PublicKey};
 
 /// The length of a SHA-256.
 const KEY_HASH_BYTES: usize = 32;
@@ -75,6 +75,7 @@ impl Ledger {
                 self.find_node(domain, &new.name)?;
                 self.check_key(domain, &new.key)
             }
+            Change::ReplaceKey(new) => self.check_later_key(domain, new),
             Change::AddServerKey(new) => self.check_server_key(domain, new),
             Change::RevokeServerKey(name) => {
                 let named = || self.list_server_keys(domain).filter(|key| key.name == *name);
@@ -169,6 +170,17 @@ impl Ledger {
                 is_revoked: false,
                 ..new
             }),
+            Change::ReplaceKey(new) => {
+                let (key, at) = (PublicKey::from_slice(&new.key).ok()?, origin.at);
+                let own = records.server_keys.iter_mut().filter(|it| it.domain == domain.as_str());
+                own.for_each(|server_key| server_key.signer.clone_from(&new.key));
+                self.key_changes.push(KeyChange {
+                    domain: domain.clone(),
+                    number: new.number,
+                    key,
+                    at,
+                });
+            }
             Change::RevokeServerKey(name) => {
                 for key in &mut records.server_keys {
                     key.is_revoked |= key.domain == domain.as_str() && key.name == name;
@@ -187,10 +199,9 @@ impl Ledger {
     /// Returns the server keys, and then a record without a name for each domain. The domain's own key signs the tokens of
     /// its desk and of its audits.
     pub fn list_minters(&self) -> impl Iterator<Item = ServerKey> {
-        let domains = self.domain_keys.iter().map(|(domain, key)| ServerKey {
-            domain: domain.to_string(),
-            signer: key.0.into(),
-            ..ServerKey::default()
+        let domains = self.first_keys.keys().filter_map(|domain| {
+            let signer = self.domain_key(domain)?.0.into();
+            Some(ServerKey { domain: domain.to_string(), signer, ..ServerKey::default() })
         });
         self.server_keys().iter().cloned().chain(domains)
     }

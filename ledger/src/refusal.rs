@@ -24,6 +24,8 @@ pub enum LedgerRefusal {
     Unsigned,
     #[error("the signature does not fit the content and the key")]
     WrongSignature,
+    #[error("the domain is replacing its key, and nothing was changed; try again")]
+    OtherKey,
     #[error("this signed statement was used before; sign a new one")]
     Replayed,
     #[error("domain {0} has not stated its key yet")]
@@ -72,7 +74,7 @@ impl LedgerRefusal {
         match self {
             Self::Invalid { .. } | Self::NewerRelease => ErrorKind::Invalid,
             Self::NotFound(_) => ErrorKind::NotFound,
-            Self::UnknownDomain(_) => ErrorKind::Unavailable,
+            Self::UnknownDomain(_) | Self::OtherKey => ErrorKind::Unavailable,
             Self::AlreadyStated
             | Self::Replayed
             | Self::OutOfOrder { .. }

@@ -13,7 +13,6 @@ use crate::domain_order::DomainOrder;
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::machine::LocalMachine;
-use crate::service::recommend::page_key::PageKey;
 use crate::service::{RevisionTracker, ServiceContext, UserAccess};
 
 /// The parts of a running node that services and background tasks share.
@@ -40,8 +39,6 @@ pub struct NodeComponents {
     pub users: Arc<UserAccess>,
     /// Revisions of this node's groups.
     pub revisions: Arc<RevisionTracker>,
-    /// Seals the tokens of pages.
-    pub(crate) page_key: PageKey,
     /// Events whose group lacks a quorum.
     pub event_buffer: Arc<EventBuffer>,
     /// Training, and the models that it makes.

@@ -14,6 +14,7 @@ from machines import Network, shell
 
 CUT_SECONDS = int(os.environ.get("BAILIWICK_TESTS_CUT_SECONDS", "70"))
 HOMES = {"eu": "EU-DE", "us": "US-CA", "in": "IN"}
+HOSTED = "CH"
 STAFF_SCOPES = "policy:read policy:write"
 GRANT = {"consent": "granted"}
 
@@ -27,7 +28,9 @@ def read_variant(domain, token):
     return slate["decision"]["variant"]
 
 
-class Alone(unittest.TestCase):
+class OperatedDomains(unittest.TestCase):
+    """Domains of three nodes and a router, with a cable between them that can be cut."""
+
     @classmethod
     def setUpClass(cls):
         cls.folder = Path(tempfile.mkdtemp(prefix="bailiwick-alone-"))
@@ -37,14 +40,14 @@ class Alone(unittest.TestCase):
         cls.addClassCleanup(cls.net.close)
         cls.domains = []
 
-    def run_program(self, *words):
+    def run_program(self, *words, code=0):
         command = [PROGRAM, *map(str, words)]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        return done.stdout
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stdout + done.stderr if code else done.stdout
 
-    def operate(self, domain, *words):
-        return self.run_program("cluster", *words, "--domain", domain)
+    def operate(self, domain, *words, code=0):
+        return self.run_program("cluster", *words, "--domain", domain, code=code)
 
     def add_machine(self, domain, host, *words):
         invite = ["invite", "--region", f"{domain}-west", "--name", host, *words]
@@ -52,9 +55,13 @@ class Alone(unittest.TestCase):
         self.net.join(host, self.lines[host])
 
     def add_domain(self, domain):
-        scopes = f"recommend events person items:write {STAFF_SCOPES}".replace(" ", ",")
+        scopes = f"recommend events person items:write reports:read {STAFF_SCOPES}".replace(
+            " ", ","
+        )
         login = [*self.login.init_options(scopes), "--edge", to_edge(domain)]
         self.operate(domain, "init", "--cluster", "shop", "--groups", 2, *login)
+        with (self.folder / f"pki/{domain}/settings.toml").open("a") as settings:
+            settings.write(f'\n[storage]\nbackup = "{self.folder}/backup"\n')
         for earlier in self.domains:
             self.operate(earlier, "trust")
         for number in range(3):
@@ -66,6 +73,8 @@ class Alone(unittest.TestCase):
         holder = ["--person", "ada", "--domain", domain, "--roles", "author,approver,keys"]
         made = self.run_program("policy", "key", "new", f"{domain}.key", *holder, "--json")
         with (self.folder / "pki/trust/owners.toml").open("a") as owners:
+            if domain == "eu":
+                owners.write(f'[domains.eu]\nhosts = ["{HOSTED}"]\n')
             owners.write(json.loads(made)["owners_toml"] + "\n")
         self.operate(domain, "trust")
 
@@ -101,6 +110,19 @@ class Alone(unittest.TestCase):
 
         return token, eventually(look)
 
+    def restart_nodes(self, domain):
+        hosts = [f"{domain}-{number}" for number in range(3)]
+        for host in hosts:
+            self.net.processes[host].kill()
+        for host in hosts:
+            self.net.join(host, self.lines[host])
+        eventually(lambda: all(call(f"http://{host}:7200/readyz")[0] == 200 for host in hosts))
+
+    def create_key(self, domain, name):
+        return self.run_program("key", "create", name, "--domain", domain).split()[-1]
+
+
+class Alone(OperatedDomains):
     def suspend(self, domain, place):
         """Starts the command, and waits until a user of the place feels it."""
         token, _ = self.sign_up(domain, f"felix-{place}", place)
@@ -139,19 +161,28 @@ class Alone(unittest.TestCase):
         eventually(loads[domain].check_stored)
         erasure = eventually(lambda: call(f"{to_edge(domain)}/v1/me", "DELETE", token=token))
         self.assertIn(erasure[0], (200, 202), erasure)
-        self.assertIn("bwk_", self.run_program("key", "create", place.lower(), "--domain", domain))
+        self.work_alone(domain, place.lower())
 
         self.heal()
         self.wait_until_well()
         eventually(lambda: self.compare_ledgers(place))
 
-    def restart_nodes(self, domain):
-        hosts = [f"{domain}-{number}" for number in range(3)]
-        for host in hosts:
-            self.net.processes[host].kill()
-        for host in hosts:
-            self.net.join(host, self.lines[host])
-        eventually(lambda: all(call(f"http://{host}:7200/readyz")[0] == 200 for host in hosts))
+    def work_alone(self, domain, name):
+        """Operators and staff do their work, and hear what is cut off."""
+        edge, key = to_edge(domain), self.create_key(domain, name)
+        eventually(lambda: require(f"{edge}/v1/recommendations", "POST", {}, key))
+        self.run_program("key", "revoke", name, "--domain", domain)
+        eventually(lambda: call(f"{edge}/v1/recommendations", "POST", {}, key)[0] == 401, 5)
+        require(f"{edge}/v1/report", token=self.login.mint("ada", "reports:read", HOMES[domain]))
+        self.run_program("backup", "now", "--domain", domain)
+        if domain == "eu":
+            self.sign_up(domain, f"heidi-{name}", HOSTED)
+        status = self.operate(domain, "status", code=1)
+        for other in set(self.domains) - {domain}:
+            self.assertIn(f"domain {other} does not confirm its law", status)
+        if len(self.domains) == 3:
+            self.assertIn("items and rows can't be changed", status)
+            self.assertIn("no machine can join", status)
 
     def compare_ledgers(self, suspended):
         logs = []

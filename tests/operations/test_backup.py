@@ -172,7 +172,9 @@ class Folder(OperatedCluster):
         type(self).wishes = Wishes(self.EDGE, self.mint)
         self.run_program("backup", "now")
         self.run_program("cluster", "new-epoch", "--domain", "eu")
-        eventually((backup / "keys/pki/eu/keys/epoch-2.key").exists)
+        self.run_program("cluster", "new-keys", "--domain", "eu")
+        for name in ("epoch-2.key", "receipt-1.key"):
+            eventually((backup / "keys/pki/eu/keys" / name).exists)
         self.assertIn("last good backup", self.run_program("status"))
         self.wishes.say(self.EDGE)
         self.net.processes.pop("dev").stop()

@@ -5,9 +5,11 @@ import math
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import threading
+import time
 import tomllib
 import unittest
 from pathlib import Path
@@ -15,6 +17,10 @@ from pathlib import Path
 from harness import PROGRAM, Load, Process, call, eventually, put_items, require, start_dev
 
 RELEASED = os.environ.get("RELEASED")
+# The last log version of that release.
+RELEASE_0_3 = 11
+# The seconds from the start of a step to its kill, for each node of `eu`.
+KILL_DELAYS = (0.05, 0.3, 0.8)
 
 
 @unittest.skipUnless(RELEASED, "needs the released build")
@@ -33,6 +39,7 @@ class Upgrade(unittest.TestCase):
         for name in self.files:
             self.start(name, RELEASED)
         self.wait_until_ready()
+        self.is_before_0_3 = max(self.log_versions()) < RELEASE_0_3
 
     def config(self, name):
         return tomllib.loads(self.files[name].read_text())
@@ -60,6 +67,9 @@ class Upgrade(unittest.TestCase):
 
     def upgrade(self, names):
         """Upgrades first the nodes that lead no users. They then take the lead from the others."""
+        if not self.is_before_0_3:
+            # That release hands its groups over when it stops.
+            return self.swap(names, PROGRAM)
         names = list(names)
         while names:
             name = eventually(lambda: next((n for n in names if self.follows_only(n)), None))
@@ -138,6 +148,28 @@ class Upgrade(unittest.TestCase):
         self.assertTrue(load.check_stored() and back.check_stored())
         eventually(self.check_replicas)
 
+    def test_a_cut_in_the_middle_of_the_upgrade_heals(self):
+        edge = "http://127.0.0.1:8080"
+        put_items(edge, self.token("shop", "items:write"))
+        european = [name for name in self.nodes if name.startswith("eu")]
+        abroad = [name for name in self.files if not name.startswith("eu")]
+        load = Load(edge, self.token("alice"), "cut")
+        self.swap(european[:2], PROGRAM)
+        for name in abroad:
+            self.processes[name].child.send_signal(signal.SIGSTOP)
+        self.kill_and_start(european[2])
+        eventually(lambda: "finalize-upgrade" in self.operate("eu", "new-keys").stderr)
+        for name in abroad:
+            self.processes[name].child.send_signal(signal.SIGCONT)
+        self.wait_until_ready()
+        self.swap(abroad, PROGRAM)
+        for domain in ["eu", "us", "in"]:
+            eventually(lambda: self.operate(domain, "finalize-upgrade").returncode == 0)  # noqa: B023
+        eventually(lambda: self.log_versions() == {13})
+        self.assertIn("receipt key 1", self.operate("eu", "new-keys").stdout)
+        load.finish(failures_allowed=math.inf)
+        eventually(self.check_replicas)
+
     def kill_and_start(self, name):
         self.processes[name].kill()
         self.start(name, PROGRAM)
@@ -161,14 +193,15 @@ class Upgrade(unittest.TestCase):
         for name in self.files:
             self.kill_and_start(name)
             if name in european:
-                # The second kill comes while the node rebuilds its state.
-                eventually(
-                    lambda name=name: (self.files[name].parent / "data/state.former").exists()
-                )
+                # The second kill comes while the node opens or rebuilds its state.
+                if self.is_before_0_3:
+                    eventually((self.files[name].parent / "data/state.former").exists)
+                else:
+                    time.sleep(KILL_DELAYS[european.index(name)])
                 self.kill_and_start(name)
             self.wait_until_ready()
         for words in (["finalize-upgrade"], ["compact"]):
-            for delay, name in zip((0.05, 0.3, 0.8), european, strict=True):
+            for delay, name in zip(KILL_DELAYS, european, strict=True):
                 (kill := threading.Timer(delay, self.kill_and_start, [name])).start()
                 self.operate("eu", *words)
                 kill.join()

@@ -11,12 +11,13 @@ use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{Jurisdiction, NodeName, Subject, UnixMillis};
 use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::{AgeBand, Service};
+use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
 use bailiwick_testkit::network::{LinkFaults, SimNetwork};
-use bailiwick_testnode::{APP, ClusterFiles, NodePlace, NodePlan};
+use bailiwick_testnode::{APP, ClusterFiles, DomainRoots, NodePlace, NodePlan};
 use rand::{RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
@@ -52,7 +53,10 @@ const SPARE_NODES: [(&str, &str, &str); 2] =
 fn list_nodes(
     scenario: Scenario,
 ) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    NODES.into_iter().chain(MORE_NODES.into_iter().filter(move |_| scenario == Scenario::Moves))
+    let nodes = NODES
+        .into_iter()
+        .filter(move |(_, domain, _)| scenario != Scenario::DaysOfTwo || *domain != "in");
+    nodes.chain(MORE_NODES.into_iter().filter(move |_| scenario == Scenario::Moves))
 }
 
 /// The routers: name, domain, location.
@@ -78,7 +82,7 @@ pub(super) const ISSUER: &str = "sim";
 /// The kind of service for which the pack of the EU sets a share of local items.
 const SERVICE: Service = Service::VideoOnDemand;
 const TOKEN_LIFE_S: u64 = 3600;
-/// Tokens are valid from this long before the simulation, for clocks that are behind.
+/// Tokens are valid from this long before each day of the simulation, for clocks that are behind.
 const TOKEN_BEGINS_S: i64 = 1800;
 /// Small, so that snapshots, purges and new log segments happen all the time.
 const SNAPSHOT_EVERY: u64 = 60;
@@ -108,11 +112,16 @@ pub struct SimCluster {
     pub began: Instant,
     /// The issuer of all tokens.
     pub tokens: SimTokens,
+    /// The roots that vouch for later receipt keys.
+    pub roots: DomainRoots,
 }
 
 /// The issuer of a simulation's tokens. Clones share it.
 #[derive(Clone)]
-pub struct SimTokens(Arc<TokenMinter>);
+pub struct SimTokens {
+    minter: Arc<TokenMinter>,
+    began: Instant,
+}
 
 fn parse_node_name(text: &str) -> Result<NodeName, SimError> {
     text.parse().map_err(SimError::from_error)
@@ -189,8 +198,9 @@ impl SimTokens {
             child: None,
             lifetime_s: TOKEN_LIFE_S,
         };
-        let begins = UnixMillis(BEGIN_MS - TOKEN_BEGINS_S * 1000);
-        self.0.mint(&token, begins).map_err(SimError::from_error)
+        let days = (read_clock(self.began).0 - BEGIN_MS) / DAY_MS;
+        let begins = UnixMillis(BEGIN_MS + days * DAY_MS - TOKEN_BEGINS_S * 1000);
+        self.minter.mint(&token, begins).map_err(SimError::from_error)
     }
 }
 
@@ -231,7 +241,7 @@ impl SimCluster {
         }
         let tasks = TaskSupervisor::new();
         let routers = open_routers(&files, &nodes, &links, began, &tasks)?;
-        let tokens = SimTokens(files.minter);
+        let tokens = SimTokens { minter: files.minter, began };
         Ok(Self {
             seed,
             trace,
@@ -243,6 +253,7 @@ impl SimCluster {
             tasks,
             began,
             tokens,
+            roots: files.roots,
         })
     }
 
@@ -266,7 +277,10 @@ fn open_routers(
         NodeAddress { site, address: node.setup().config.listen_edge.into() }
     };
     let mut routers = BTreeMap::new();
-    for (router, domain, location) in ROUTERS {
+    let has_nodes = |domain| nodes.values().any(|node| node.domain() == domain);
+    for (router, domain, location) in
+        ROUTERS.into_iter().filter(|(_, domain, _)| has_nodes(*domain))
+    {
         let clock = move || read_clock(began);
         let tokens = TokenVerifier::open(files.tokens.clone()).map_err(SimError::from_error)?;
         let parts = RouterParts {

@@ -40,7 +40,8 @@ pub struct SimArgs {
 }
 
 fn list_scenarios() -> PossibleValuesParser {
-    PossibleValuesParser::new([ALL, KEPT].into_iter().chain(Scenario::ALL.map(Scenario::name)))
+    let scenarios = Scenario::ALL.into_iter().chain(Scenario::OF_DAYS).map(Scenario::name);
+    PossibleValuesParser::new([ALL, KEPT].into_iter().chain(scenarios))
 }
 
 impl SimArgs {

@@ -1,11 +1,13 @@
 //! The faults of a simulation, drawn by seed. Each fault begins, lasts a while and is repaired.
 
 mod damage;
+mod days;
 mod false_snapshot;
 mod forgeries;
 mod long_cut;
 mod missed_members;
 mod network;
+mod new_keys;
 mod operations;
 mod rebirth;
 mod rogue;
@@ -41,6 +43,7 @@ const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The id of a member that no group has.
 const FOREIGN_MEMBER_ID: u64 = 4_242;
 
+pub(super) use days::DAYS_MAX;
 pub(super) use network::cut_off_domain;
 pub use network::normal_link_faults;
 
@@ -173,6 +176,7 @@ impl FaultInjector {
             FaultKind::BurnQuorum => self.burn_quorum(cluster).await,
             FaultKind::Revoke => self.revoke_node(cluster).await,
             FaultKind::NewEpoch => self.add_epoch(cluster).await,
+            FaultKind::NewKeys => self.replace_keys(cluster).await,
         }
     }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::checks::{ACKNOWLEDGED_LAW, erased, events, linearizable, pinned};
-use super::faults::{FaultInjector, normal_link_faults};
+use super::faults::{DAYS_MAX, FaultInjector, normal_link_faults};
 use super::observe::{GroupObserver, PromiseViolation};
 use super::scenario::Scenario;
 use super::shop::{Shop, ShopTask};
@@ -97,8 +97,11 @@ async fn run_simulation(
     let observer = GroupObserver::new(cluster.trace.clone());
     let mut faults = FaultInjector::new(scenario, seed, observer.clone());
     let shop = Shop::new(SimShopHost::new(&cluster), seed);
-    let checked =
-        timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &shop, &observer, &mut faults)).await;
+    let checked = if Scenario::OF_DAYS.contains(&scenario) {
+        timeout(RUN_TIME_MAX * 2 + DAYS_MAX, play_days(&mut cluster, &observer, &mut faults)).await
+    } else {
+        timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &shop, &observer, &mut faults)).await
+    };
     let late = || Err(SimError::Component(format!("it hangs after {} s", RUN_TIME_MAX.as_secs())));
     let checked = checked.unwrap_or_else(|_| late());
     let CheckResult { mut found, operations, heal } = checked.unwrap_or_else(|error| {
@@ -137,12 +140,11 @@ struct CheckResult {
     heal: Duration,
 }
 
-async fn play_scenario(
+/// Starts all nodes, and loads the items and users of the workload.
+async fn start_cluster(
     cluster: &mut SimCluster,
-    shop: &Shop<SimShopHost>,
     observer: &GroupObserver,
-    faults: &mut FaultInjector,
-) -> Result<CheckResult, SimError> {
+) -> Result<SimWorkload, SimError> {
     cluster.links.set_link_faults(normal_link_faults());
     let names: Vec<_> = cluster.nodes.keys().cloned().collect();
     for name in &names {
@@ -156,6 +158,28 @@ async fn play_scenario(
     let workload = SimWorkload::new(cluster)?;
     workload.load_initial_data().await;
     cluster.trace.add_line("SETTLED");
+    Ok(workload)
+}
+
+async fn play_days(
+    cluster: &mut SimCluster,
+    observer: &GroupObserver,
+    faults: &mut FaultInjector,
+) -> Result<CheckResult, SimError> {
+    let workload = start_cluster(cluster, observer).await?;
+    faults.cut_for_days(cluster).await?;
+    faults.restart_crashed(cluster).await?;
+    let found = pinned::check(cluster, &workload.ledger.lock_entries());
+    Ok(CheckResult { found, operations: 0, heal: Duration::ZERO })
+}
+
+async fn play_scenario(
+    cluster: &mut SimCluster,
+    shop: &Shop<SimShopHost>,
+    observer: &GroupObserver,
+    faults: &mut FaultInjector,
+) -> Result<CheckResult, SimError> {
+    let workload = start_cluster(cluster, observer).await?;
     let (acting, is_stopped) = (workload.clone(), AtomicBool::new(false));
     let staff = match faults.scenario() {
         Scenario::Law | Scenario::Alone => Some(SimStaff::new(cluster).await?),

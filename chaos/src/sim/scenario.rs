@@ -29,7 +29,7 @@ pub enum FaultKind {
     SomeWays,
     /// A domain is cut off from the others.
     DomainCut,
-    /// A domain is cut off for longer than a lease, and may lose its power meanwhile.
+    /// A domain is cut off for longer than a lease. Meanwhile it may lose its power, drift in time, or replace its keys.
     LongCut,
     /// Links delay and lose data, and connections break.
     Storm,
@@ -67,6 +67,8 @@ pub enum FaultKind {
     BurnQuorum,
     /// The nodes of a domain get a new epoch key, one long before the others.
     NewEpoch,
+    /// A domain replaces its receipt key, and may be cut off between the two steps.
+    NewKeys,
     /// A leader's certificate is revoked, and the node later gets a new one.
     Revoke,
 }
@@ -96,18 +98,25 @@ pub enum Scenario {
     Authority,
     /// Staff change the law during cut links, restarts and wrong clocks.
     Law,
-    /// Operators drain, replace and recover nodes, and add key epochs.
+    /// Operators drain, replace and recover nodes, and replace keys.
     Operations,
     /// Users groups leave nodes and return, in a domain of five.
     Moves,
     /// A domain is alone, while staff change the law.
     Alone,
+    /// Each of two domains is alone for three days.
+    DaysOfTwo,
+    /// The same with three domains.
+    DaysOfThree,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
-    /// All scenarios.
+    /// The scenarios that take days. They have no drawn faults, and run only by their names.
+    pub const OF_DAYS: [Self; 2] = [Self::DaysOfTwo, Self::DaysOfThree];
+
+    /// All other scenarios.
     pub const ALL: [Self; 15] = [
         Self::Calm,
         Self::Power,
@@ -144,6 +153,8 @@ impl Scenario {
             Self::Operations => "operations",
             Self::Moves => "moves",
             Self::Alone => "alone",
+            Self::DaysOfTwo => "days-of-two",
+            Self::DaysOfThree => "days-of-three",
             Self::Everything => "everything",
         }
     }
@@ -151,7 +162,7 @@ impl Scenario {
     /// Returns the scenario with this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|scenario| scenario.name() == name)
+        Self::ALL.into_iter().chain(Self::OF_DAYS).find(|scenario| scenario.name() == name)
     }
 
     /// Returns the scenario that a seed chooses if all are requested.
@@ -174,7 +185,7 @@ impl Scenario {
     const fn fault_kinds(self) -> &'static [FaultKind] {
         use FaultKind as K;
         match self {
-            Self::Calm => &[],
+            Self::Calm | Self::DaysOfTwo | Self::DaysOfThree => &[],
             Self::Power => &[K::PowerCut, K::PowerCutAtCall, K::PowerCutOfAll, K::Restart],
             Self::Partitions => {
                 &[K::Isolate, K::OneWay, K::Deaf, K::LeaderAlone, K::SomeWays, K::DomainCut]
@@ -191,13 +202,19 @@ impl Scenario {
             Self::Clocks => &[K::Clock],
             Self::Members => &[K::Wipe, K::Restart, K::Isolate, K::MemberAbroad],
             Self::Upgrade | Self::LateUpgrade => {
-                &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate]
+                &[K::Upgrade, K::Upgrade, K::Upgrade, K::PowerCut, K::Isolate, K::DomainCut]
             }
             Self::Authority => &[K::RogueNode, K::MissedMembers],
             Self::Law => &[K::DomainCut, K::Deaf, K::SomeWays, K::PowerCut, K::Restart, K::Clock],
-            Self::Operations => {
-                &[K::Drain, K::BurnNode, K::BurnQuorum, K::NewEpoch, K::Revoke, K::PowerCut]
-            }
+            Self::Operations => &[
+                K::Drain,
+                K::BurnNode,
+                K::BurnQuorum,
+                K::NewEpoch,
+                K::NewKeys,
+                K::Revoke,
+                K::PowerCut,
+            ],
             Self::Moves => &[
                 K::MoveGroups,
                 K::MoveGroups,

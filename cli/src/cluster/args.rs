@@ -91,8 +91,10 @@ pub(super) enum ClusterCommand {
         /// The node.
         name: NodeName,
     },
-    /// Give all nodes the key of a new epoch, or the newest one if some lack it.
+    /// Give all nodes the key of a new epoch, or the newest one if some lack it. The next scan renews all data keys.
     NewEpoch,
+    /// Replace the domain's receipt key and the cluster's secret, for example after a node was stolen.
+    NewKeys,
     /// Let the running nodes trust all domains in the folder's trust bundle, and the first keys in its owners.toml.
     Trust,
     /// Use the rules of the new release. The former one can't be put back afterwards, and old data expire.

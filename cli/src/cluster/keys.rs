@@ -1,10 +1,13 @@
-//! `bailiwick cluster issuer`, `new-epoch` and `trust`.
+//! `bailiwick cluster issuer`, `new-epoch`, `new-keys` and `trust`.
 
 use std::time::Duration;
 
+use bailiwick_base::clock::system_clock;
 use bailiwick_core::ids::NodeName;
 use bailiwick_ledger::{OWNERS_FILE, OwnersFile};
 use bailiwick_net::pki::TRUST_DIR;
+use bailiwick_node::keys::vouch_for_seed;
+use bailiwick_node_users::crypto::SecretKey;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::edge::{Credentials, EpochKey};
 
@@ -56,6 +59,56 @@ impl OperatorSession {
         Ok(())
     }
 
+    /// A node that misses a key can't do its work once the others use it.
+    fn require_all_nodes(&self, survey: &ClusterSurvey) -> Result<(), OperationError> {
+        match survey.statuses_in(self.domain()).find(|node| node.newest_key_epoch.is_none()) {
+            Some(silent) => Err(OperationError::refused(format!(
+                "{} does not answer: start or remove it first",
+                silent.node
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the number of the next receipt key, which the folder then has.
+    fn prepare_receipt_key(&self, survey: &ClusterSurvey) -> Result<u32, OperationError> {
+        let (folder, in_use) = (self.folder.key_folder(), survey.report.receipt_key_number);
+        let newest = folder.read_receipt_keys()?.pop().unwrap_or_default();
+        if newest.number < in_use {
+            return Err(OperationError::refused(format!(
+                "the nodes have a newer key than {}: copy receipt-{in_use}.key there first",
+                folder.dir.display()
+            )));
+        }
+        // A command that was cut off goes on with its key, unless a node that may have it was revoked since.
+        let is_unspoiled = survey.report.revocations.iter().all(|it| it.at_ms < newest.made_ms);
+        if newest.number > in_use && is_unspoiled {
+            return Ok(newest.number);
+        }
+        let (root, number) = (self.folder.load_root()?, newest.number + 1);
+        let new =
+            vouch_for_seed(&root, self.domain(), number, &SecretKey::generate()?, system_clock())?;
+        Ok(folder.add_receipt_key(&new).map(|()| number)?)
+    }
+
+    pub(super) async fn replace_keys(&self) -> Result<(), OperationError> {
+        let (survey, folder) = (self.fetch_report().await?, self.folder.key_folder());
+        self.require_all_nodes(&survey)?;
+        let number = self.prepare_receipt_key(&survey)?;
+        for key in folder.read_receipt_keys()? {
+            self.apply_everywhere(&survey, &Action::AddReceiptKey(key)).await?;
+        }
+        self.state(Action::UseReceiptKey(number)).await?;
+        // Each node answers once it has the statement.
+        self.apply_everywhere(&survey, &Action::UseReceiptKey(number)).await?;
+        print_line(format_args!(
+            "All nodes of {} sign with receipt key {number}, and the cluster has a new secret. Back up {} again.",
+            self.domain(),
+            folder.dir.display()
+        ));
+        Ok(())
+    }
+
     pub(super) async fn spread_epoch(&self) -> Result<(), OperationError> {
         let (survey, folder) = (self.fetch_report().await?, self.folder.key_folder());
         let newest = folder.read_epochs().await?.into_keys().next_back().unwrap_or_default();
@@ -68,12 +121,7 @@ impl OperatorSession {
             );
             return Err(OperationError::refused(words));
         }
-        if let Some(silent) = nodes().find(|node| node.newest_key_epoch.is_none()) {
-            return Err(OperationError::refused(format!(
-                "{} does not answer: start or remove it first",
-                silent.node
-            )));
-        }
+        self.require_all_nodes(&survey)?;
         let epoch = if nodes().all(|node| node.newest_key_epoch() == newest) {
             folder.create_epoch().await?
         } else {
@@ -92,6 +140,9 @@ impl OperatorSession {
             "All nodes wrap new keys under epoch {epoch}. Back up {} again.",
             folder.dir.display()
         ));
+        print_line(
+            "The next daily scan gives each user a new data key. `bailiwick cluster compact` does so now.",
+        );
         Ok(())
     }
 

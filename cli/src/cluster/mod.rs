@@ -46,6 +46,7 @@ impl ClusterArgs {
             ClusterCommand::Revoke(args) => open()?.revoke(&args).await,
             ClusterCommand::Issuer { name } => open()?.appoint_issuer(&name).await,
             ClusterCommand::NewEpoch => open()?.spread_epoch().await,
+            ClusterCommand::NewKeys => open()?.replace_keys().await,
             ClusterCommand::Trust => open()?.spread_trust().await,
             ClusterCommand::FinalizeUpgrade { dry_run } => open()?.finalize_upgrade(dry_run).await,
             ClusterCommand::Compact { accept_clock } => {

@@ -90,6 +90,7 @@ impl OperatorSession {
             print_line(format_args!(
                 "It is still a member: invite it again, or run `bailiwick cluster remove {name}`."
             ));
+            print_line("If it was stolen, then run `bailiwick cluster new-keys` and `new-epoch`.");
         } else if !self.folder.read_roster(&self.folder.domain)?.invited.contains(name.as_str()) {
             print_line(
                 "No node and no invitation of this folder has that name. Check its spelling.",

@@ -1,67 +1,128 @@
 //! Signatures of a domain's nodes.
 //!
-//! They use the domain's receipt key, whose public half every process has in `trust.toml`. Each use has a prefix of
-//! its own, so no signature fits another use.
+//! They use the domain's receipt key. Each use has a prefix of its own, so no signature fits another use.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{CommandProof, DomainStatement, ProvenCommand, StatementBody};
+use bailiwick_proto::store::{
+    CommandProof, DomainStatement, ProvenCommand, StatementBody, VouchedKey,
+};
+use parking_lot::RwLock;
 use prost::Message as _;
 
-use super::keys::{PublicKey, SigningKey, hash_parts};
-use crate::{Ledger, LedgerRefusal};
+use super::keys::{SigningKey, hash_parts};
+use crate::{DomainKey, Ledger, LedgerRefusal};
 
 /// Signs for a domain.
 pub struct DomainSigner {
     domain: DomainId,
-    key: SigningKey,
+    first: Arc<OwnKey>,
+    later: RwLock<BTreeMap<u32, Arc<OwnKey>>>,
+    /// Returns the number of the key that the ledger names.
+    read_number: Box<dyn Fn() -> u32 + Send + Sync>,
+}
+
+struct OwnKey {
+    private: SigningKey,
+    public: DomainKey,
 }
 
 impl DomainSigner {
-    /// Creates the signer of `domain`.
+    /// Creates the signer of `domain`, with its first key.
     #[must_use]
     pub fn new(domain: DomainId, key: SigningKey) -> Self {
-        Self { domain, key }
+        let first = Arc::new(OwnKey { public: DomainKey::First(key.public_key()), private: key });
+        Self { domain, first, later: RwLock::default(), read_number: Box::new(|| 0) }
+    }
+
+    /// Returns a signer that asks before each signature for the number of the key.
+    #[must_use]
+    pub fn with_key_number(self, read_number: impl Fn() -> u32 + Send + Sync + 'static) -> Self {
+        Self { read_number: Box::new(read_number), ..self }
+    }
+
+    /// Adds a later key. It signs once the ledger names it.
+    pub fn add_key(&self, number: u32, private: SigningKey, root_signature: Vec<u8>) {
+        let key = private.public_key().0.into();
+        let public = DomainKey::Later(VouchedKey { number, key, root_signature });
+        self.later.write().insert(number, Arc::new(OwnKey { private, public }));
+    }
+
+    /// Returns the public halves of all keys, the newest last.
+    #[must_use]
+    pub fn list_keys(&self) -> Vec<DomainKey> {
+        let later = self.later.read();
+        [&self.first].into_iter().chain(later.values()).map(|key| key.public.clone()).collect()
+    }
+
+    /// Returns the number of the key that signs now.
+    #[must_use]
+    pub fn key_number(&self) -> u32 {
+        self.current_key().public.number()
+    }
+
+    /// A node that lacks the key signs with an earlier one, which others refuse.
+    fn find_key(&self, number: u32) -> Arc<OwnKey> {
+        let later = self.later.read();
+        Arc::clone(later.range(..=number).next_back().map_or(&self.first, |(_, key)| key))
+    }
+
+    fn current_key(&self) -> Arc<OwnKey> {
+        self.find_key((self.read_number)())
     }
 
     /// Returns the content of the domain's first statement.
     #[must_use]
     pub fn joining_content(&self) -> Content {
-        Content::Join(self.key.public_key().0.to_vec())
+        Content::Join(self.first.public.to_bytes())
     }
 
     /// Signs a statement for the ledger.
     #[must_use]
     pub fn sign_statement(&self, content: Content, now: UnixMillis) -> DomainStatement {
-        let body = StatementBody { at_ms: now.0, content: Some(content) }.encode_to_vec();
-        let unsigned =
-            DomainStatement { domain: self.domain.to_string(), body, signature: Vec::new() };
-        DomainStatement { signature: self.key.sign(&statement_message(&unsigned)), ..unsigned }
+        self.sign_with_key((self.read_number)(), content, now)
+    }
+
+    /// Signs a statement with the key of that number.
+    #[must_use]
+    pub fn sign_with_key(&self, number: u32, content: Content, now: UnixMillis) -> DomainStatement {
+        let key = self.find_key(number);
+        let unsigned = DomainStatement {
+            domain: self.domain.to_string(),
+            body: StatementBody { at_ms: now.0, content: Some(content) }.encode_to_vec(),
+            signature: Vec::new(),
+            key_number: key.public.number(),
+        };
+        DomainStatement { signature: key.private.sign(&statement_message(&unsigned)), ..unsigned }
     }
 
     /// Signs the header and claims of a JWT. They begin with `ey`, as no other signed text does.
     #[must_use]
     pub fn sign_token(&self, input: &str) -> Vec<u8> {
-        self.key.sign(input.as_bytes())
+        self.current_key().private.sign(input.as_bytes())
     }
 
     /// Signs something that an audit relies on. [`Ledger::has_signed`] checks it.
     #[must_use]
     pub fn sign_for_audit(&self, parts: &[&[u8]]) -> Vec<u8> {
-        self.key.sign(&audit_message(parts))
+        self.current_key().private.sign(&audit_message(parts))
     }
 
     /// Appends a proof to an encoded command. Releases that know no proofs skip it.
     #[must_use]
     pub fn add_proof(&self, group: &GroupId, mut command: Vec<u8>, allowed_by: &str) -> Vec<u8> {
+        let key = self.current_key();
         let mut proof = CommandProof {
             domain: self.domain.to_string(),
-            key: self.key.public_key().0.to_vec(),
+            key: key.public.to_bytes(),
             allowed_by: allowed_by.to_owned(),
             length: command.len() as u64,
             signature: Vec::new(),
         };
-        proof.signature = self.key.sign(&proof_message(group, &proof, &command));
+        proof.signature = key.private.sign(&proof_message(group, &proof, &command));
         command.extend(ProvenCommand { at_ms: 0, proof: Some(proof) }.encode_to_vec());
         command
     }
@@ -77,11 +138,12 @@ fn audit_message(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 impl Ledger {
-    /// Returns whether a domain has made a signature with [`DomainSigner::sign_for_audit`].
+    /// Returns whether a domain has made a signature with [`DomainSigner::sign_for_audit`]. Former keys count too, since
+    /// a decision log outlives them.
     #[must_use]
     pub fn has_signed(&self, domain: &DomainId, parts: &[&[u8]], signature: &[u8]) -> bool {
-        let key = self.domain_key(domain);
-        key.is_some_and(|key| key.verify(&audit_message(parts), signature).is_ok())
+        let message = audit_message(parts);
+        self.list_domain_keys(domain).any(|key| key.verify(&message, signature).is_ok())
     }
 }
 
@@ -89,15 +151,6 @@ fn proof_message(group: &GroupId, proof: &CommandProof, command: &[u8]) -> Vec<u
     let (group, CommandProof { domain, allowed_by, .. }) = (group.to_string(), proof);
     let hash = hash_parts(&[group.as_bytes(), domain.as_bytes(), allowed_by.as_bytes(), command]);
     [b"bailiwick-command-proof-1\n".as_slice(), &hash].concat()
-}
-
-/// Returns the key that a domain's first statement names, and `None` for other statements.
-#[must_use]
-pub fn read_joining_key(statement: &DomainStatement) -> Option<Vec<u8>> {
-    match StatementBody::decode(statement.body.as_slice()).ok()?.content? {
-        Content::Join(key) => Some(key),
-        _ => None,
-    }
 }
 
 /// The signed part of a command.
@@ -108,7 +161,7 @@ pub struct ProvenBytes<'a> {
     /// The domain that the proof names.
     pub domain: DomainId,
     /// The key that signed. The caller checks that it is the domain's.
-    pub key: PublicKey,
+    pub key: DomainKey,
 }
 
 impl<'a> ProvenBytes<'a> {
@@ -121,8 +174,8 @@ impl<'a> ProvenBytes<'a> {
         let proof = proof.ok_or(LedgerRefusal::Unsigned)?;
         let command = usize::try_from(proof.length).ok().and_then(|length| bytes.get(..length));
         let command = command.ok_or(LedgerRefusal::WrongSignature)?;
-        let key = PublicKey::from_slice(&proof.key)?;
-        key.verify(&proof_message(group, &proof, command), &proof.signature)?;
+        let key = DomainKey::from_bytes(&proof.key)?;
+        key.public_key()?.verify(&proof_message(group, &proof, command), &proof.signature)?;
         let domain = proof.domain.parse().map_err(|e| LedgerRefusal::invalid("domain", e))?;
         Ok(Self { command, domain, key })
     }

@@ -1,7 +1,7 @@
 //! Nodes leave, invitations are used, and certificates are revoked.
 
 use bailiwick_proto::store::machine_change::Change;
-use bailiwick_proto::store::{MachineChange, NamedKey, RegisterNode};
+use bailiwick_proto::store::{MachineChange, NamedKey, RegisterNode, VouchedKey};
 
 use super::*;
 
@@ -51,4 +51,35 @@ fn an_invitation_admits_one_key_and_a_revoked_key_never_returns() {
     assert_eq!(story.ledger.admitted_key(&eu(), &name), None);
     assert_refused(story.state("eu", admit(2, 7)), "revoked");
     story.state("eu", admit(2, 8)).unwrap();
+}
+
+#[test]
+fn a_replaced_key_states_nothing_more_and_mints_no_token() {
+    let mut story = TestCluster::new();
+    let shop =
+        v1::ServerKey { name: "shop".into(), hash: vec![1; 32], quota: 1, ..Default::default() };
+    story.state("eu", machine(Change::AddServerKey(shop))).unwrap();
+    let (audience, signer) = (story.ledger.audience(&eu()), signer_of("eu").with_key_number(|| 2));
+    let head_signature = signer.sign_for_audit(&[b"a head"]);
+    let replace = |number, name| {
+        let key = key_of(name).public_key().0.into();
+        machine(Change::ReplaceKey(VouchedKey { number, key, root_signature: Vec::new() }))
+    };
+    story.state("eu", replace(2, "second")).unwrap();
+
+    assert_eq!(story.state("eu", node("a", 1)), Err(LedgerRefusal::OtherKey));
+    let mut forged = signer_of("eu").sign_statement(node("a", 1), story.now);
+    forged.key_number = 2;
+    assert_eq!(story.ledger.judge(&forged), Err(LedgerRefusal::WrongSignature));
+
+    signer.add_key(2, key_of("second"), Vec::new());
+    let judge = |content| story.ledger.judge(&signer.sign_statement(content, story.now.plus_ms(1)));
+    judge(node("a", 1)).unwrap();
+    assert_eq!(judge(replace(2, "second")), Err(LedgerRefusal::AlreadyStated));
+    assert_refused(judge(replace(1, "older")), "has key 2");
+
+    let minters = story.ledger.list_minters().filter(|key| key.domain == "eu");
+    assert_eq!(Vec::from_iter(minters.map(|key| key.signer)), [key_of("second").public_key().0; 2]);
+    assert_eq!(story.ledger.audience(&eu()), audience, "staff sign as before");
+    assert!(story.ledger.has_signed(&eu(), &[b"a head"], &head_signature));
 }

@@ -17,7 +17,7 @@ use x509_parser::prelude::FromDer as _;
 use super::CertificateDetails;
 use super::credentials::read_private_key;
 use super::pki::{CA_FILE, CA_KEY_FILE, PkiError, creation_error};
-use super::trust::read_ca;
+use super::trust::{DomainTrust, read_ca};
 use crate::ProcessIdentity;
 
 /// Clocks differ between machines, so a certificate is valid from this long before it was made.
@@ -25,6 +25,8 @@ pub(crate) const BACKDATING_MS: i64 = 60 * 60 * 1000;
 
 /// No message of TLS begins like this, so a proof is never a signature of a handshake.
 const PROOF_PREFIX: &[u8] = b"bailiwick join";
+/// No certificate begins like this.
+const VOUCHER_PREFIX: &[u8] = b"bailiwick receipt key";
 
 /// A key pair that has no certificate yet.
 pub struct NewKey(KeyPair);
@@ -70,9 +72,27 @@ impl NewKey {
 /// Returns whether `proof` comes from [`NewKey::prove_possession`] of the holder of `public_key`.
 #[must_use]
 pub fn is_possession_proven(public_key: &[u8], invitation: &[u8], proof: &[u8]) -> bool {
+    is_signed_by(public_key, &[PROOF_PREFIX, invitation].concat(), proof)
+}
+
+impl DomainTrust {
+    /// Returns whether `signature` comes from [`CertificateAuthority::vouch_for_key`] of one of the domain's roots.
+    #[must_use]
+    pub fn has_vouched(&self, description: &[u8], signature: &[u8]) -> bool {
+        let message = [VOUCHER_PREFIX, description].concat();
+        let mut roots = self
+            .ca
+            .iter()
+            .chain(&self.former_ca)
+            .filter_map(|root| CertificateDetails::from_der(root));
+        roots.any(|root| is_signed_by(&root.public_key, &message, signature))
+    }
+}
+
+fn is_signed_by(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     x509_parser::x509::SubjectPublicKeyInfo::from_der(public_key).is_ok_and(|(_, key)| {
         UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key.subject_public_key.data)
-            .verify(&[PROOF_PREFIX, invitation].concat(), proof)
+            .verify(message, signature)
             .is_ok()
     })
 }
@@ -123,6 +143,20 @@ impl CertificateAuthority {
         let signer = Issuer::from_ca_cert_der(&own.as_slice().into(), key.0);
         let signer = signer.map_err(creation_error("certificates"))?;
         Ok(Self { signer, intermediates: issuer.chain.clone(), details })
+    }
+
+    /// Signs the description of a later receipt key.
+    ///
+    /// # Errors
+    /// [`PkiError`] if the cryptography fails, or if nodes could not check the signature.
+    pub fn vouch_for_key(&self, description: &[u8]) -> Result<Vec<u8>, PkiError> {
+        let message = [VOUCHER_PREFIX, description].concat();
+        let signature = self.signer.key().sign(&message).map_err(creation_error("a signature"))?;
+        if !is_signed_by(&self.details.public_key, &message, &signature) {
+            let reason = "the root's key must be of the curve P-256".into();
+            return Err(PkiError::CreationFailed { what: "a signature", reason });
+        }
+        Ok(signature)
     }
 
     /// Makes an issuing key with its certificate.

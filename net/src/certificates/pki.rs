@@ -140,7 +140,11 @@ pub fn init_domain(
     create_certificate_file(&files.ca, &chain_to_pem(&root.chain))?;
     let (private, receipt_key) = new_receipt_key()?;
     secret::create(&files.receipt_key, private.expose())?;
-    let own = DomainTrust { ca: root.chain.into_iter().map(Into::into).collect(), receipt_key };
+    let own = DomainTrust {
+        ca: root.chain.into_iter().map(Into::into).collect(),
+        former_ca: Vec::new(),
+        receipt_key,
+    };
     TrustBundle { cluster: cluster.clone(), domains: [(domain.clone(), own)].into() }
         .save(&trust)?;
     Ok(files)

@@ -39,6 +39,9 @@ pub(crate) struct RawTrust {
 pub(crate) struct RawDomain {
     /// The CA's files, beside `trust.toml`. There are several while a domain changes its CA.
     pub(crate) ca: Vec<String>,
+    /// The files of former CAs that have vouched for a later receipt key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_ca: Vec<String>,
     /// The Ed25519 public key for receipts, in base64.
     pub(crate) receipt_key: String,
 }
@@ -48,7 +51,9 @@ pub(crate) struct RawDomain {
 pub struct DomainTrust {
     /// The certificates of the domain's own CA.
     pub ca: Vec<CertificateDer<'static>>,
-    /// The Ed25519 public key that verifies the domain's receipts.
+    /// Former CAs, also expired ones. They certify nothing, and still vouch for receipt keys.
+    pub former_ca: Vec<CertificateDer<'static>>,
+    /// The domain's first Ed25519 public key for receipts. The ledger has the later ones.
     pub receipt_key: [u8; 32],
 }
 
@@ -82,7 +87,11 @@ impl TrustBundle {
                 let what = format!("domain {domain} names no CA");
                 return Err(FileError::content(&path, what, "name its CA's file in `ca`"));
             }
-            domains.insert(domain, DomainTrust { ca, receipt_key });
+            let mut former_ca = Vec::new();
+            for name in &entry.former_ca {
+                former_ca.extend(read_certificates(&ca_path(&path, dir, name)?)?);
+            }
+            domains.insert(domain, DomainTrust { ca, former_ca, receipt_key });
         }
         let bundle = Self { cluster: raw.cluster, domains };
         bundle.check_distinct_keys(&path)?;
@@ -95,6 +104,7 @@ impl TrustBundle {
         let entries = self.domains.iter().map(|(domain, trust)| TrustedDomain {
             domain: domain.to_string(),
             roots: trust.ca.iter().map(|root| root.to_vec()).collect(),
+            former_roots: trust.former_ca.iter().map(|root| root.to_vec()).collect(),
             receipt_key: trust.receipt_key.to_vec(),
         });
         entries.collect()
@@ -114,8 +124,10 @@ impl TrustBundle {
             else {
                 return Err(refused("the entry of a domain is malformed".into()));
             };
-            let ca = entry.roots.iter().cloned().map(CertificateDer::from).collect();
-            let known = bundle.domains.entry(domain).or_insert(DomainTrust { ca, receipt_key });
+            let [ca, former_ca] = [&entry.roots, &entry.former_roots]
+                .map(|roots| roots.iter().cloned().map(CertificateDer::from).collect());
+            let known =
+                bundle.domains.entry(domain).or_insert(DomainTrust { ca, former_ca, receipt_key });
             if known.receipt_key != receipt_key {
                 return Err(refused(format!("it has another domain {}", entry.domain)));
             }
@@ -137,10 +149,11 @@ impl TrustBundle {
         };
         for (domain, trust) in &self.domains {
             if !raw.domains.contains_key(domain) {
-                let name = format!("{domain}.pem");
-                secret::replace_public_file(&dir.join(&name), chain_to_pem(&trust.ca).as_bytes())?;
-                let entry =
-                    RawDomain { ca: vec![name], receipt_key: BASE64.encode(trust.receipt_key) };
+                let entry = RawDomain {
+                    ca: save_roots(dir, format!("{domain}.pem"), &trust.ca)?,
+                    former_ca: save_roots(dir, format!("{domain}.former.pem"), &trust.former_ca)?,
+                    receipt_key: BASE64.encode(trust.receipt_key),
+                };
                 raw.domains.insert(domain.clone(), entry);
             }
         }
@@ -172,6 +185,19 @@ impl TrustBundle {
         }
         Ok(())
     }
+}
+
+/// Writes the roots into one file, if there are any. Returns the files.
+fn save_roots(
+    dir: &Path,
+    name: String,
+    roots: &[CertificateDer<'_>],
+) -> Result<Vec<String>, FileError> {
+    if roots.is_empty() {
+        return Ok(Vec::new());
+    }
+    secret::replace_public_file(&dir.join(&name), chain_to_pem(roots).as_bytes())?;
+    Ok(vec![name])
 }
 
 /// The trust bundle of a running process. All clones see a new one.

@@ -250,3 +250,30 @@ async fn a_silent_peer_does_not_hold_up_the_next() {
     assert_eq!(caller, Ok(router().to_string()));
     drop(silent);
 }
+
+#[test]
+fn a_former_root_still_vouches_for_its_receipt_keys_on_a_machine_that_joins() {
+    use bailiwick_net::certificates::CertificateAuthority;
+    let [dir, joined] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [eu, us] = ["eu", "us"].map(|name| name.parse().unwrap());
+    for domain in [&eu, &us] {
+        bailiwick_net::pki::init_domain(
+            dir.path(),
+            &"demo".parse().unwrap(),
+            domain,
+            Default::default(),
+        )
+        .unwrap();
+    }
+    let root = CertificateAuthority::load_root(&dir.path().join("us")).unwrap();
+    let signature = root.vouch_for_key(b"a key").unwrap();
+    let mut bundle = TrustBundle::load(&dir.path().join("trust")).unwrap();
+    assert!(!bundle.domains[&eu].has_vouched(b"a key", &signature));
+
+    let former = bundle.domains.remove(&us).unwrap().ca;
+    bundle.domains.get_mut(&eu).unwrap().former_ca = former;
+    let empty = TrustBundle { domains: Default::default(), ..bundle.clone() };
+    empty.with_entries(&bundle.to_entries()).unwrap().save(joined.path()).unwrap();
+    let trust = &TrustBundle::load(joined.path()).unwrap().domains[&eu];
+    assert!(trust.has_vouched(b"a key", &signature) && !trust.has_vouched(b"another", &signature));
+}

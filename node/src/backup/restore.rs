@@ -37,6 +37,7 @@ use super::recovery_point::RecoveryPoint;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
+use crate::machine::MARKS_FILE;
 use crate::start::replicas::open_group;
 use crate::start::wide_machine::WideViews;
 
@@ -107,6 +108,7 @@ pub async fn restore_node(
     }
     check_empty(data_dir)?;
     remove_tree(&unfinished).map_err(BackupError::other)?;
+    remove_tree(&data_dir.join(MARKS_FILE)).map_err(BackupError::other)?;
     let restored = restore_into(&unfinished, config, options).await;
     let moved =
         RESTORED_ENTRIES.iter().filter(|name| restored.is_ok() && unfinished.join(name).exists());
@@ -166,6 +168,7 @@ async fn restore_into(
         }
         let (mut log, mut machine, reached) = restore.replay_group(&group).await?;
         let members = machine.reader().applied_state().membership;
+        restore.check_receipt_key(config)?;
         has_other_domains = !options.whole_cluster
             && members.membership().nodes().any(|(_, it)| it.domain != restore.identity.domain);
         if has_other_domains {
@@ -182,6 +185,18 @@ async fn restore_into(
 }
 
 impl NodeRestore {
+    /// Without its receipt key, the domain could neither register the node nor replace the key.
+    fn check_receipt_key(&self, config: &NodeConfig) -> Result<(), BackupError> {
+        let number = self.control.view().ledger.key_number(&self.identity.domain);
+        let held = config.key_folder().read_receipt_keys().map_err(BackupError::other)?;
+        if number == 0 || held.iter().any(|key| key.number == number) {
+            return Ok(());
+        }
+        Err(BackupError::other(format!(
+            "the backup needs receipt-{number}.key: restore with a copy of pki/ from after `cluster new-keys`"
+        )))
+    }
+
     /// Notes damage that the operator has accepted. Returns whether `outcome` is a success.
     fn tolerate(
         &mut self,

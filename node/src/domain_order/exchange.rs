@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_net::{RpcMethod, RpcTarget};
+use bailiwick_node_cluster::authority::brings_no_false_key;
 use bailiwick_node_cluster::control::ControlView;
 use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
@@ -115,10 +116,13 @@ impl DomainOrder {
         let node = source.cloned().or_else(|| self.choose_node(domain))?;
         let (began, asked_at) = (Instant::now(), self.leases.now());
         let request = DomainLawRequest { position: self.control.view().shared_ledger.position() };
-        let DomainLaw { statements, position_min } =
+        let DomainLaw { statements, position_min, cluster_secrets } =
             self.call_node(&node, (RpcMethod::DomainLaw, &request), ORDER_TIMEOUT).await?;
-        let is_ordered =
-            |statement| read_content(domain, statement).is_some_and(|it| is_own_matter(&it));
+        let bundle = self.machine.trust.current();
+        let is_ordered = |statement| {
+            read_content(domain, statement).is_some_and(|it| is_own_matter(&it))
+                && brings_no_false_key(&bundle, statement)
+        };
         if statements.len() > STATEMENTS_MAX || !statements.iter().all(is_ordered) {
             return None;
         }
@@ -132,6 +136,8 @@ impl DomainOrder {
                 self.leases.renew_lease(domain, asked_at);
             }
         }
+        drop(adopted);
+        self.machine.keys.adopt_secrets(domain, &cluster_secrets);
         Some(())
     }
 
@@ -142,7 +148,8 @@ impl DomainOrder {
     ) -> Result<DomainLaw, Failure> {
         self.read_order().await?;
         let (view, own) = (self.control.view(), &self.node.domain);
-        let mut law = DomainLaw::default();
+        let cluster_secrets = self.machine.keys.cluster.export_secrets();
+        let mut law = DomainLaw { cluster_secrets, ..DomainLaw::default() };
         for (position, statement) in (request.position.saturating_add(1)..=u64::MAX)
             .zip(view.shared_ledger.list_statements(request.position))
         {

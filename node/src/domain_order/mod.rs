@@ -19,6 +19,7 @@ use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_ledger::Ledger;
 use bailiwick_net::Mesh;
+use bailiwick_node_cluster::authority::brings_no_false_key;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::policy::LawLeases;
 use bailiwick_node_cluster::replication::ControlClient;
@@ -34,6 +35,7 @@ use bailiwick_raft::types::LogVersion;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::machine::LocalMachine;
 use crate::shards::{UserShard, UserShards};
 
 /// The time limit of a read or a write of the domain's order.
@@ -51,6 +53,7 @@ pub struct DomainOrder {
     pub(crate) control: Arc<ControlState>,
     pub(crate) client: Arc<ControlClient>,
     pub(crate) mesh: Arc<Mesh>,
+    pub(crate) machine: Arc<LocalMachine>,
     pub(crate) clock: Clock,
     pub(crate) cursor: tokio::sync::Mutex<OrderCursor>,
     /// The time at which the adopted answer of each other domain was asked for.
@@ -69,7 +72,8 @@ pub(crate) struct OrderCursor {
     read_at: Option<Instant>,
 }
 
-/// Returns whether a domain orders such statements itself. Those about machines change who votes in `control`.
+/// Returns whether a domain orders such statements itself. Those about machines change who votes in `control`. A new
+/// key has its place among the statements that wait, or it would make those under the former key void.
 fn is_own_matter(content: &Content) -> bool {
     matches!(
         content,
@@ -77,7 +81,11 @@ fn is_own_matter(content: &Content) -> bool {
             | Content::Start(_)
             | Content::SettleStatement(_)
             | Content::Machine(MachineChange {
-                change: Some(MachineAction::AddServerKey(_) | MachineAction::RevokeServerKey(_))
+                change: Some(
+                    MachineAction::AddServerKey(_)
+                        | MachineAction::RevokeServerKey(_)
+                        | MachineAction::ReplaceKey(_)
+                )
             })
     )
 }
@@ -126,7 +134,10 @@ impl DomainOrder {
             if row.is_void {
                 cursor.waiting.retain(|it| Some(it) != row.statement.as_ref())
             } else {
-                cursor.waiting.extend(row.statement.clone())
+                let bundle = self.machine.trust.current();
+                cursor
+                    .waiting
+                    .extend(row.statement.clone().filter(|it| brings_no_false_key(&bundle, it)))
             }
             cursor.last = Some(row);
         }

@@ -1,5 +1,6 @@
 //! The machine under a node: its files, keys, certificates and disk.
 
+mod disk_marks;
 mod issuer_files;
 mod problem;
 
@@ -24,9 +25,11 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use crate::config::NodeConfig;
+use crate::keys::ReplaceableKeys;
 use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;
 
+pub(crate) use disk_marks::{DiskHistory, MARKS_FILE, read_marks};
 pub use issuer_files::ISSUER_DIR;
 pub use problem::{NodeProblem, Severity};
 
@@ -90,6 +93,9 @@ pub struct LocalMachine {
     pub(crate) config: NodeConfig,
     /// The epoch keys.
     pub key_ring: Arc<KekRing>,
+    /// The receipt keys, and the cluster's secrets.
+    pub keys: Arc<ReplaceableKeys>,
+    pub(crate) disk_history: Arc<DiskHistory>,
     pub(crate) trust: SharedTrust,
     /// A simulated node has no certificates, and no disk or names to check.
     pub(crate) certificates: Option<Arc<ProcessCertificates>>,
@@ -111,6 +117,8 @@ impl LocalMachine {
     pub(crate) fn new(
         config: &NodeConfig,
         (key_ring, cluster_key): (Arc<KekRing>, &SecretKey),
+        keys: ReplaceableKeys,
+        disk_history: DiskHistory,
         trust: SharedTrust,
         certificates: Option<Arc<ProcessCertificates>>,
     ) -> Self {
@@ -128,6 +136,8 @@ impl LocalMachine {
         Self {
             config: config.clone(),
             key_ring,
+            keys: Arc::new(keys),
+            disk_history: Arc::new(disk_history),
             trust,
             certificates,
             upgrade: Arc::new(UpgradeHold::open(

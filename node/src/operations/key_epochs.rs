@@ -52,7 +52,7 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
     }
 }
 
-/// Takes the epoch keys that appear in the keys directory. Runs until it is cancelled.
+/// Takes the keys that appear in the keys directory. Runs until it is cancelled.
 pub(crate) async fn follow_key_files(machine: Arc<LocalMachine>) {
     let (folder, mut read) = (machine.config.key_folder(), FileStamps::default());
     let mut ticks = steady_ticks(FILE_CHECK_INTERVAL);
@@ -61,7 +61,8 @@ pub(crate) async fn follow_key_files(machine: Arc<LocalMachine>) {
         let stamps = FileStamps::read(&[&folder.dir]);
         if stamps != read {
             let added: Result<(), SealError> = folder.read_epochs().await.and_then(|keys| {
-                keys.iter().try_for_each(|(epoch, key)| machine.key_ring.add_epoch(*epoch, key))
+                keys.iter().try_for_each(|(epoch, key)| machine.key_ring.add_epoch(*epoch, key))?;
+                machine.keys.read_files(machine.trust.current().domains.keys())
             });
             read = if added.is_ok() { stamps } else { read };
             machine.report(

@@ -4,6 +4,7 @@ mod enrollment;
 mod issuer;
 mod key_epochs;
 mod operator;
+mod receipt_keys;
 mod storage;
 
 pub use operator::OperatorService;

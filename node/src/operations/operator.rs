@@ -84,6 +84,8 @@ impl OperatorService {
             Action::RevokeServerKey(name) => self.state_change(Change::RevokeServerKey(name)).await,
             Action::InstallIssuer(issuer) => self.install_issuer(&issuer).await,
             Action::AddEpoch(key) => self.add_epoch(&key).await,
+            Action::AddReceiptKey(key) => self.add_receipt_key(&key),
+            Action::UseReceiptKey(number) => self.use_receipt_key(number).await,
             Action::TrustDomain(domain) => self.trust_domain(domain),
             Action::FinalizeUpgrade(_) => {
                 self.cluster.machine.upgrade.finalize().map_err(to_failure)
@@ -198,6 +200,7 @@ impl OperatorService {
                 .cloned()
                 .collect(),
             server_keys: view.ledger.list_server_keys(domain).cloned().collect(),
+            receipt_key_number: view.ledger.key_number(domain),
             newest_log_version: LogVersion::NEWEST.number(),
             is_ready: self.cluster.unready_reasons().is_empty(),
         }
@@ -239,6 +242,8 @@ fn describe_action(action: &Action) -> String {
         Action::RevokeServerKey(name) => format!("revoke the server key {name:?}"),
         Action::InstallIssuer(_) => "install an issuing key".into(),
         Action::AddEpoch(new) => format!("add epoch {}", new.epoch),
+        Action::AddReceiptKey(new) => format!("add receipt key {}", new.number),
+        Action::UseReceiptKey(number) => format!("use receipt key {number}"),
         Action::TrustDomain(new) => format!("trust {:?}", new.domain),
         Action::FinalizeUpgrade(_) => "finalize the upgrade".into(),
         Action::TakeOver(order) => format!("take over {:?}", order.group),

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::keys::ReplaceableKeys;
 use bailiwick_auth::TokenVerifier;
 use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::{ApplicableLaw, Service};
-use bailiwick_ledger::DomainSigner;
 use bailiwick_net::ProcessIdentity;
 use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_users::crypto::EntropySource;
-use bailiwick_node_users::decision_log::{DecisionLog, LogIdKey};
+use bailiwick_node_users::decision_log::DecisionLog;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 
@@ -60,10 +60,8 @@ pub struct ServiceContext {
     pub token_verifier: TokenVerifier,
     /// Held while the verifier takes the keys of the ledger.
     pub key_adoption: parking_lot::Mutex<()>,
-    /// Signs the tokens that server keys mint.
-    pub signer: Arc<DomainSigner>,
-    /// Seals the labels of lists into their `log_id`.
-    pub log_id_key: LogIdKey,
+    /// Signs tokens and receipts, and seals pages, revisions and the ids of lists.
+    pub keys: Arc<ReplaceableKeys>,
     /// The kind of service that a request without a token counts as.
     pub anonymous_service: Service,
     /// The log of decisions.

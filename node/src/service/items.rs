@@ -168,6 +168,9 @@ impl CatalogService {
                 let words = "a SKU with this domain's name has overwritten its key in the catalog; `bailiwick cluster finalize-upgrade` in each domain heals that";
                 Err(Failure::unavailable(words))
             }
+            why if why == LedgerRefusal::OtherKey.to_string() => {
+                Err(LedgerRefusal::OtherKey.into())
+            }
             why => Err(Failure::new(ErrorKind::Invalid, why)),
         }
     }

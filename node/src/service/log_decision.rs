@@ -31,7 +31,8 @@ impl UserAccess {
         decision: &Decision,
         (nonce, label): ([u8; 8], &ListLabel),
     ) -> Result<(LogId, String), Failure> {
-        let (key, label) = (&self.context.log_id_key, label.encode_to_vec());
+        let keys = self.context.keys.cluster.current();
+        let (key, label) = (&keys.log_ids, label.encode_to_vec());
         let id = key.derive_id(nonce, &label);
         let text = key.format_id(&id, &label);
         let (home, location) = (caller.home(), &caller.location);

@@ -17,6 +17,7 @@ use super::{AuditService, ClusterService, ErasureService, LawService, UserServic
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
 use crate::shards::answer_rows;
+use crate::start::{NodeComponents, NodeServices};
 
 fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
     M::decode(body).map_err(Failure::invalid)
@@ -39,6 +40,18 @@ pub struct PeerCallHandler {
 }
 
 impl PeerCallHandler {
+    pub(crate) fn new(components: &NodeComponents, services: &NodeServices) -> Self {
+        Self {
+            users: Arc::clone(&services.users),
+            erasures: Arc::clone(&services.erasures),
+            cluster: Arc::clone(&services.cluster),
+            audit: Arc::clone(&services.audit),
+            law: Arc::clone(&services.law),
+            learning: Arc::clone(&components.learning),
+            index_sync: Arc::clone(&components.index_sync),
+        }
+    }
+
     async fn dispatch_peer_call(
         &self,
         from: &VerifiedPeer,

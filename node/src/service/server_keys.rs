@@ -70,14 +70,14 @@ impl ServiceContext {
         user: (&Issuer, &Subject, &Jurisdiction),
         scope: &str,
     ) -> String {
-        let sign = |input: &str| self.signer.sign_token(input);
+        let sign = |input: &str| self.keys.signer.sign_token(input);
         mint_domain_token(self.domain(), user, scope, self.now(), sign)
     }
 
     pub(super) fn mint_token(&self, user: &VerifiedToken) -> String {
         let mut user = user.clone();
         user.scopes.retain(|scope| TokenScope::OF_USERS.contains(scope));
-        mint_user_token(&user, self.now(), |input| self.signer.sign_token(input))
+        mint_user_token(&user, self.now(), |input| self.keys.signer.sign_token(input))
     }
 }
 

@@ -12,12 +12,10 @@ use bailiwick_node_cluster::replication::{
 use bailiwick_node_ranking::blobs::BlobStore;
 use bailiwick_node_ranking::models::ModelStore;
 use bailiwick_node_ranking::recommend::PopularityCache;
-use bailiwick_node_users::consent_receipt::ReceiptSigner;
-use bailiwick_node_users::crypto::{DomainSecret, SecretKey};
+use bailiwick_node_users::crypto::DomainSecret;
+use bailiwick_node_users::decision_log::DecisionLog;
 use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
-use bailiwick_node_users::decision_log::{DecisionLog, LogIdKey};
 use bailiwick_node_users::event_buffer::{BufferBounds, EventBuffer};
-use bailiwick_node_users::revision::RevisionKeys;
 use bailiwick_node_users::{CommandBuilder, ItemPopularity, RowCipher};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 
@@ -34,7 +32,6 @@ use crate::index_sync::{GenerationCounters, IndexSync};
 use crate::learning::checkpoint::CheckpointStore;
 use crate::learning::{FederatedLearning, KeyOffers};
 use crate::operations::OperatorService;
-use crate::service::recommend::page_key::PageKey;
 use crate::service::{
     AuditService, CatalogService, ClusterService, DecisionFinder, ErasureService, EventService,
     ImportService, LawRollout, LawService, RecommendService, RemoteDomainClient, RevisionTracker,
@@ -43,13 +40,6 @@ use crate::service::{
 };
 use crate::shards::{HolderClient, ShardParts, UserShards};
 use crate::upkeep::Upkeep;
-
-/// The keys that services sign and look up with.
-pub(super) struct ServiceKeys<'a> {
-    pub(super) domain_secret: DomainSecret,
-    pub(super) receipt_seed: &'a SecretKey,
-    pub(super) cluster_key: &'a SecretKey,
-}
 
 impl NodeComponents {
     /// Builds the services over these parts.
@@ -142,8 +132,7 @@ impl NodeComponents {
             catalog: Arc::clone(&self.catalog),
             items: Arc::clone(items),
             events: Arc::clone(events),
-            list_meter: crate::service::ListMeter::new(&self.context.log_id_key),
-            page_key: self.page_key.clone(),
+            list_meter: crate::service::ListMeter::new(&self.context.keys.cluster.first.log_ids),
             popularity_cache: PopularityCache::default(),
             ranking: config.ranking,
         }
@@ -268,7 +257,7 @@ impl StartContext<'_> {
     ) -> Result<IndexSync, StartError> {
         let folder = BlobStore::open(&self.config.data_dir.join("generations"), "index")?;
         Ok(IndexSync {
-            signer: Arc::clone(&self.signer),
+            signer: Arc::clone(&self.machine.keys.signer),
             blob_transfer: Arc::clone(exchange),
             groups: groups.clone(),
             catalog: Arc::clone(&derived.catalog),
@@ -310,7 +299,7 @@ impl StartContext<'_> {
     /// Builds the services over groups that run.
     pub(super) fn build_components(
         &self,
-        keys: ServiceKeys<'_>,
+        secret: DomainSecret,
         verifier: TokenVerifier,
         derived: DerivedViews,
         groups: &RaftGroups,
@@ -319,29 +308,29 @@ impl StartContext<'_> {
         let domain = self.identity.domain.clone();
         let unknown = || StartError::UnknownDomain(domain.to_string());
         let group = groups.get(&GroupId::Control).ok_or_else(unknown)?;
-        let context =
-            Arc::new(self.build_context(&derived, Arc::clone(&group), verifier, &keys)?);
-        let control_client = Arc::new(ControlClient { group, signer: Arc::clone(&self.signer) });
+        let context = Arc::new(self.build_context(&derived, Arc::clone(&group), verifier)?);
+        let control_client =
+            Arc::new(ControlClient { group, signer: Arc::clone(&self.machine.keys.signer) });
         let buffer_dir = self.config.data_dir.join("buffer");
         let offload = self.environment.offload;
         let event_buffer =
             Arc::new(EventBuffer::open(&buffer_dir, BufferBounds::default(), offload)?);
-        let revisions = RevisionKeys::new(keys.cluster_key, domain.clone(), &keys.domain_secret);
-        let shards =
-            Arc::new(self.build_shards(keys.domain_secret, &derived, groups, &peer_statuses));
+        let shards = Arc::new(self.build_shards(secret, &derived, groups, &peer_statuses));
         let blobs = self.build_blob_transfer(&derived);
         let index_sync = Arc::new(self.build_index_sync(&derived, groups, &blobs)?);
         let order = Arc::new(self.build_order(&derived, &context, &shards, &control_client));
         let learning =
             Arc::new(self.build_learning(&derived, groups, &blobs, &context.policy, &order)?);
-        let revisions =
-            RevisionTracker::new(revisions, Arc::clone(&shards), Arc::clone(&derived.control));
+        let revisions = RevisionTracker::new(
+            Arc::clone(&self.machine.keys),
+            Arc::clone(&shards),
+            Arc::clone(&derived.control),
+        );
         let users = UserAccess::new(
             Arc::clone(&context),
             shards,
             RemoteDomainClient::new(Arc::clone(&self.mesh), Arc::clone(&derived.control)),
             self.machine.trust.clone(),
-            ReceiptSigner::new(domain, keys.receipt_seed)?,
         );
         Ok(NodeComponents {
             context,
@@ -355,7 +344,6 @@ impl StartContext<'_> {
             catalog: derived.catalog,
             users: Arc::new(users),
             revisions: Arc::new(revisions),
-            page_key: PageKey::new(keys.cluster_key),
             event_buffer,
             learning,
             index_sync,
@@ -378,6 +366,7 @@ impl StartContext<'_> {
             control: Arc::clone(&derived.control),
             client: Arc::clone(client),
             mesh: Arc::clone(&self.mesh),
+            machine: Arc::clone(&self.machine),
             clock: Arc::clone(&context.clock),
             cursor: Default::default(),
             asked_at: Default::default(),
@@ -420,7 +409,6 @@ impl StartContext<'_> {
         derived: &DerivedViews,
         control_group: Arc<RaftGroup>,
         token_verifier: TokenVerifier,
-        keys: &ServiceKeys<'_>,
     ) -> Result<ServiceContext, StartError> {
         let domain = &self.identity.domain;
         let time_limits = TimeLimits::default();
@@ -436,8 +424,7 @@ impl StartContext<'_> {
             policy: Arc::new(policy),
             token_verifier,
             key_adoption: Default::default(),
-            signer: Arc::clone(&self.signer),
-            log_id_key: LogIdKey::new(keys.cluster_key),
+            keys: Arc::clone(&self.machine.keys),
             anonymous_service: self.config.anonymous_service,
             decision_log: DecisionLog::open(&decisions_dir, self.tasks, offload)?,
             time_limits,

@@ -99,6 +99,13 @@ pub enum StartError {
         /// The domain of the certificate.
         domain: String,
     },
+    /// A peer has seen this node on a newer disk. The path is that of the marks.
+    #[error(
+        "this disk is an older copy of the one that the node ran on, so it may have erased users and lack later \
+         writes: put the newer disk back, or empty the data directory. If all nodes of the domain say so, empty \
+         none, and see `An older disk` in the runbook ({})", .0.display()
+    )]
+    OlderDisk(PathBuf),
     /// The trust bundle lacks this node's own domain.
     #[error("the trust bundle does not know domain {0}")]
     UnknownDomain(String),
@@ -146,6 +153,7 @@ impl StartError {
             | Self::WrongRole(_)
             | Self::UnknownDomain(_)
             | Self::WrongKeys { .. } => ErrorKind::Invalid,
+            Self::OlderDisk(_) => ErrorKind::Stale,
             Self::Bind { .. } | Self::Socket(_) => ErrorKind::Unavailable,
             Self::Raft { .. } | Self::Decisions(_) | Self::Backup(_) => ErrorKind::Broken,
         }

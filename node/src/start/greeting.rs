@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bailiwick_net::VerifiedPeer;
-use bailiwick_node_cluster::control::ControlState;
+use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::peer_rpc::PeerRpcHandler;
 use bailiwick_node_cluster::replication::{HelloBuilder, PeerStatuses, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
@@ -48,6 +48,7 @@ impl StartContext<'_> {
                     .collect(),
                 ..Hello::default()
             };
+            let for_all = machine.disk_history.add_marks(peer, for_all);
             if peer.domain != domain {
                 return for_all;
             }
@@ -73,7 +74,14 @@ impl StartContext<'_> {
     ) -> Arc<PeerRpcHandler> {
         let (recorded, mesh) = (Arc::clone(statuses), Arc::clone(&self.mesh));
         let (clock, control) = (Arc::clone(&self.environment.clock), Arc::clone(&derived.control));
+        let (disk, registry) = (Arc::clone(&self.machine.disk_history), Arc::clone(&control));
         Arc::new(PeerRpcHandler {
+            doubts_disk: Box::new(move |peer, hello| {
+                // No hello comes from a node that was removed, and it may still have a vote to hand over.
+                let is_removed =
+                    |view: &ControlView| !view.nodes.contains_key(peer) && view.should_rest(peer);
+                disk.is_doubted_by(hello) && (hello.is_some() || !is_removed(&registry.view()))
+            }),
             groups: groups.clone(),
             services: OnceLock::new(),
             gate: Arc::clone(&derived.gate),

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bailiwick_auth::TokenVerifier;
 use bailiwick_base::{TaskSupervisor, durable};
-use bailiwick_ledger::DomainSigner;
 use bailiwick_net::{Mesh, ProcessIdentity};
 use bailiwick_node_cluster::authority::MessageGate;
 use bailiwick_node_cluster::control::ControlState;
@@ -17,7 +16,7 @@ use bailiwick_node_cluster::proofs::RefusalCounters;
 use bailiwick_node_cluster::replication::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::keys::receipt_public_key;
-use bailiwick_node_users::crypto::{KeyRing, SecretKey};
+use bailiwick_node_users::crypto::{DomainSecret, KeyRing, SecretKey};
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, add_member};
 use bailiwick_node_users::{ItemPopularity, RowCipher};
 use bailiwick_proto::address::HostAddress;
@@ -28,7 +27,6 @@ use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 
-use super::assemble::ServiceKeys;
 use super::error::StartError;
 use super::replicas::{OpenedGroup, ReplicaHost};
 use super::wide_machine::CATALOG_RULES;
@@ -84,7 +82,7 @@ pub(super) struct StartContext<'a> {
     pub(super) identity: &'a ProcessIdentity,
     pub(super) machine: Arc<LocalMachine>,
     pub(super) mesh: Arc<Mesh>,
-    pub(super) signer: Arc<DomainSigner>,
+    pub(super) control: Arc<ControlState>,
     pub(super) tasks: &'a TaskSupervisor,
     pub(super) addresses: &'a AdvertisedAddresses,
     pub(super) environment: &'a Environment,
@@ -105,10 +103,9 @@ impl StartContext<'_> {
     /// Opens the log and the state, and starts the groups.
     pub(super) async fn open_groups(
         &self,
-        keys: ServiceKeys<'_>,
+        secret: DomainSecret,
         verifier: TokenVerifier,
     ) -> Result<(NodeComponents, RunningGroups), StartError> {
-        self.check_keys(keys.receipt_seed)?;
         let ring: Arc<dyn KeyRing> = self.machine.key_ring.clone();
         let derived = self.build_views(&ring)?;
         let statuses = Arc::new(PeerStatuses::default());
@@ -126,7 +123,7 @@ impl StartContext<'_> {
         let hello = self.build_hello(raft_id, groups.clone(), Arc::clone(&derived.control));
         let incoming = self.build_rpc_handler(&derived, &groups, &statuses, Arc::clone(&hello));
         self.mesh.serve(incoming.clone());
-        let components = self.build_components(keys, verifier, derived, &groups, statuses)?;
+        let components = self.build_components(secret, verifier, derived, &groups, statuses)?;
         let decisions = self.config.data_dir.join(DECISIONS_DIR);
         add_member(&decisions, &self.identity.name, raft_id)
             .map_err(StoreError::io("write to", decisions))?;
@@ -144,7 +141,7 @@ impl StartContext<'_> {
 
     /// Checks that the keys belong to the domain in the certificate, whatever the configuration says. With another
     /// domain's keys, this node would seal its users' data so that the other domain can read it.
-    fn check_keys(&self, receipt_seed: &SecretKey) -> Result<(), StartError> {
+    pub(super) fn check_keys(&self, receipt_seed: &SecretKey) -> Result<(), StartError> {
         let domain = &self.identity.domain;
         let bundle = self.machine.trust.current();
         let trust = bundle.domains.get(domain);
@@ -164,7 +161,7 @@ impl StartContext<'_> {
             let cipher = RowCipher::new(id, Arc::clone(ring)).ok()?;
             Some((Arc::new(cipher), Arc::new(ItemPopularity::default())))
         });
-        let (control, refusals) = (Arc::default(), Arc::default());
+        let (control, refusals) = (Arc::clone(&self.control), Arc::default());
         let clock = Arc::clone(&self.environment.clock);
         let gate = MessageGate::new(
             self.machine.trust.clone(),
@@ -234,7 +231,7 @@ impl StartContext<'_> {
             derived: derived.clone(),
             machine: Arc::clone(&self.machine),
             mesh: Arc::clone(&self.mesh),
-            signer: Arc::clone(&self.signer),
+            signer: Arc::clone(&self.machine.keys.signer),
             clock_monitor: Arc::new(ClockMonitor::new(
                 Arc::clone(&self.environment.clock),
                 Arc::clone(statuses),

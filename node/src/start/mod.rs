@@ -25,7 +25,6 @@ use std::time::Duration;
 
 use bailiwick_auth::TokenVerifier;
 use bailiwick_base::TaskSupervisor;
-use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::transport::Transport;
@@ -48,10 +47,10 @@ use crate::backup::{BackupSettings, BackupStore};
 use crate::config::NodeConfig;
 use crate::environment::Environment;
 pub use crate::environment::system_clock;
-use crate::machine::LocalMachine;
+use crate::keys::ReplaceableKeys;
+use crate::machine::{DiskHistory, LocalMachine};
 use crate::service::PeerCallHandler;
 use admin::AdminServer;
-use assemble::ServiceKeys;
 use groups::RunningGroups;
 use registration::NodeRegistration;
 
@@ -131,19 +130,31 @@ impl NodeCore {
         let cluster_key = keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
-        let key = SigningKey::from_seed(domain_keys.receipt_seed.expose_secret());
+        let (control, clock) = (Arc::default(), Arc::clone(&environment.clock));
+        let first_keys = (&domain_keys, &cluster_key);
+        let keys = ReplaceableKeys::new(
+            &identity.domain,
+            config.key_folder(),
+            first_keys,
+            &control,
+            clock,
+        )?;
+        keys.read_files(bundle.domains.keys())?;
+        let disk = DiskHistory::open(&config.data_dir, &domain_keys.domain_secret, &environment)?;
         let ring = Arc::new(domain_keys.kek_ring);
         // Which newer epochs all peers have, their hellos will tell.
         ring.use_epoch(ring.oldest_epoch());
         let trust = certificates
             .as_ref()
             .map_or_else(|| SharedTrust::new(bundle.clone()), |own| own.verifier.trust().clone());
+        let machine =
+            LocalMachine::new(config, (ring, &cluster_key), keys, disk, trust, certificates);
         let opening = groups::StartContext {
             config,
             identity: &identity,
-            machine: Arc::new(LocalMachine::new(config, (ring, &cluster_key), trust, certificates)),
+            machine: Arc::new(machine),
             mesh,
-            signer: Arc::new(DomainSigner::new(identity.domain.clone(), key)),
+            control,
             tasks: &tasks,
             addresses: &addresses,
             environment: &environment,
@@ -152,23 +163,12 @@ impl NodeCore {
             BackupStore::open(&it.place, &identity.domain, &domain_keys.domain_secret)
         };
         let backup = config.storage.backup.as_ref().map(open_backup).transpose()?;
-        let keys = ServiceKeys {
-            domain_secret: domain_keys.domain_secret,
-            receipt_seed: &domain_keys.receipt_seed,
-            cluster_key: &cluster_key,
-        };
-        let (components, running) = opening.open_groups(keys, verifier).await?;
+        opening.check_keys(&domain_keys.receipt_seed)?;
+        let (components, running) =
+            opening.open_groups(domain_keys.domain_secret, verifier).await?;
         let components = Arc::new(components);
         let services = Arc::new(components.build_services(config, &running, backup));
-        let peer_calls = PeerCallHandler {
-            users: Arc::clone(&services.users),
-            erasures: Arc::clone(&services.erasures),
-            cluster: Arc::clone(&services.cluster),
-            audit: Arc::clone(&services.audit),
-            law: Arc::clone(&services.law),
-            learning: Arc::clone(&components.learning),
-            index_sync: Arc::clone(&components.index_sync),
-        };
+        let peer_calls = PeerCallHandler::new(&components, &services);
         // Until here, peers that call get an answer to call again later.
         let _ = running.rpc_handler.services.set(Arc::new(peer_calls));
         let core = Self { components, services, running, tasks };

@@ -269,12 +269,23 @@ impl NodeRegistrar {
         Ok(())
     }
 
+    /// A node that is behind does not know which of its keys the ledger names. It tries the newest first.
     async fn state(&self, content: Content) -> Result<u64, Failure> {
-        let now = (self.parts.context.clock)();
-        self.commit(Change::Statement(
-            self.parts.control_client.signer.sign_statement(content, now),
-        ))
-        .await
+        let signer = &self.parts.control_client.signer;
+        loop {
+            for key in signer.list_keys().iter().rev() {
+                let now = (self.parts.context.clock)();
+                let statement = signer.sign_with_key(key.number(), content.clone(), now);
+                match self.commit(Change::Statement(statement)).await {
+                    Err(failure) if failure.message == LedgerRefusal::OtherKey.to_string() => {}
+                    done => return done,
+                }
+            }
+            tracing::warn!(
+                "this node lacks its domain's receipt key: copy keys_dir from another node"
+            );
+            sleep(CATCH_UP_TIMEOUT).await;
+        }
     }
 
     async fn commit(&self, change: Change) -> Result<u64, Failure> {

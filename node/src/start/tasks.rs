@@ -63,6 +63,10 @@ impl NodeCore {
             Arc::clone(&parts.context.clock),
         );
         tasks.spawn_cancellable("hello", greeting);
+        let (statuses, environment) =
+            (Arc::clone(&parts.peer_statuses), running.host.environment.clone());
+        let disk = Arc::clone(&parts.machine.disk_history);
+        tasks.spawn_cancellable("marks", disk.maintain(statuses, environment, tasks.clone()));
         self.start_group_tasks(config, seeds);
         self.start_upkeep_tasks();
         tasks.spawn_cancellable("register", registration.run(self, addresses));
@@ -173,6 +177,7 @@ async fn retry_remote_erasures(erasures: Arc<ErasureService>) {
 async fn refresh_peer_directory(parts: Arc<NodeComponents>) {
     let mut known: BTreeMap<NodeId, NodeRecord> = BTreeMap::new();
     let (mut ticks, mut is_start) = (interval(PEER_DIRECTORY_INTERVAL), true);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
         let view = parts.control.view();

@@ -159,6 +159,18 @@ mod tests {
     }
 
     #[test]
+    fn the_first_command_under_a_later_key_ends_the_former_one() {
+        let mut replica = SignedCatalog::new();
+        assert!(replica.is_obeyed("eu", 1));
+        replica.signer = test_signer("eu", 1).with_key_number(|| 1);
+        replica.signer.add_key(1, SigningKey::from_seed(&[9; 32]), Vec::new());
+        replica.put_items([item_with_skus("plug", &[])]);
+        let later = replica.signer.list_keys().pop().unwrap().to_bytes();
+        assert!(!replica.is_obeyed("eu", 1));
+        assert_eq!(replica.list_domain_keys(), [("eu".to_owned(), later)]);
+    }
+
+    #[test]
     fn a_leader_that_lowers_the_log_version_moves_no_key_back() {
         let mut replica = SignedCatalog::new();
         assert!(replica.is_obeyed("eu", 1));

@@ -1,4 +1,4 @@
-//! The scan that finds what is past its time, and the commands that delete it.
+//! The scan that finds what is past its time, and the commands that delete it. It also renews data keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use bailiwick_node_users::read::{
 };
 use bailiwick_node_users::{CommandOutcome, RetentionLimits};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{Expire, ExpireUser};
+use bailiwick_proto::store::{Expire, ExpireUser, KeyRenewal};
 use bailiwick_raft::types::LogVersion;
 use tokio::time::{Instant, sleep};
 
@@ -118,6 +118,10 @@ impl Upkeep {
                 (expired, unreadable) =
                     (expired + u64::from(done.accepted), unreadable + u64::from(done.damaged));
             }
+            for renewals in step.renewals.chunks(USERS_PER_COMMAND) {
+                self.propose(shard, Expire { renewals: renewals.to_vec(), ..Expire::default() })
+                    .await?;
+            }
             if is_held && last.is_none() && !step.due.is_empty() {
                 holds_until_ms = self.now().0 + CONVERTED_HOLD_MS;
             }
@@ -164,7 +168,12 @@ impl Upkeep {
         self.parts.context.require_policy_lease()?;
         let (mut rules, mut due) = (RetentionRules::new(self, now), Vec::new());
         let mut scan = UserScan::new(shard.group.reader(), &shard.cipher, after);
+        let can_renew = shard.group.reader().log_version() >= LogVersion::NEW_KEYS;
+        let mut renewals = Vec::new();
         let mut judge = |user: ScannedUser<'_>| {
+            if can_renew {
+                renewals.extend(user.plan_renewal(self.parts.context.entropy.as_ref())?);
+            }
             let limits = rules.find_limits(user.facts.as_ref());
             Ok(user.is_due(limits).then(|| (limits, user.is_unused_guest(limits))))
         };
@@ -180,7 +189,7 @@ impl Upkeep {
             }));
         }
         self.parts.context.require_policy_lease()?;
-        Ok(ScanStep { due, after: scan.after, unreadable: scan.unreadable })
+        Ok(ScanStep { due, renewals, after: scan.after, unreadable: scan.unreadable })
     }
 
     /// Repeats a command until its work is done. Returns the sums of its outcomes.
@@ -228,6 +237,8 @@ impl Upkeep {
 struct ScanStep {
     /// Each unused guest counts as covered, until its account is asked.
     due: Vec<ExpireUser>,
+    /// The new data keys of users whose keys are of an earlier epoch.
+    renewals: Vec<KeyRenewal>,
     /// The last user read. `None` at the end of the group.
     after: Option<UserKey>,
     unreadable: u64,

@@ -14,6 +14,7 @@ mod audit;
 mod cluster;
 mod last_word;
 mod learning;
+mod new_keys;
 mod orders;
 mod retention;
 mod shipping;

@@ -11,14 +11,14 @@ mod orders;
 mod row_reader;
 mod scan;
 mod tallies;
+mod user_rows;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, BlocksRow, FactsRow, InterestsRow, KeyRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow,
-    UserRole, WrappedKey,
+    self, InterestsRow, KeyRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow, UserRole, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -39,16 +39,16 @@ pub use self::row_reader::RowReader;
 pub use self::row_reader::{copy_rows, prefix_to_end};
 pub use self::scan::{DueData, ScannedUser, UserScan, list_expired_rows, read_last_scan};
 pub use self::tallies::{read_census, read_revenue, read_tallies};
+use self::user_rows::UserRows;
 use super::KnownUser;
 use super::rows::consent::{ConsentState, DeclaredInterests};
 use super::rows::event::EventKind;
 use super::rows::facts::StoredRequestFacts;
-use super::rows::head::UserHead;
 use super::rows::outcome::CommandRefusal;
 use super::rows::row_cipher::{RowCipher, decode_row};
-use super::rows::schema::{UsersRowKind, VersionedRow};
+use super::rows::schema::UsersRowKind;
 use super::rows::tombstone::{ErasureRecord, find_departure, tombstone_key};
-use crate::crypto::{DataKey, SealError, UserKey};
+use crate::crypto::{SealError, UserKey};
 
 /// The number of rows read at once.
 const ROWS_PER_PAGE: usize = 1024;
@@ -360,98 +360,6 @@ fn scan_after(
 pub(super) fn read_salt(reader: &RowReader) -> Result<Option<SaltRow>, UserReadError> {
     let row = reader.get(&UsersRowKind::Salt.prefix())?;
     Ok(row.map(|row| decode_row(&row)).transpose()?)
-}
-
-/// The rows of one user, with the key that opens them.
-struct UserRows<'a> {
-    reader: &'a RowReader,
-    cipher: &'a RowCipher,
-    person: UserKey,
-    key: DataKey,
-    /// For a user from before log version 10, it is put together from several rows.
-    head: UserHead,
-}
-
-impl<'a> UserRows<'a> {
-    fn open(
-        reader: &'a RowReader,
-        cipher: &'a RowCipher,
-        user: &UserKey,
-    ) -> Result<Option<Self>, UserReadError> {
-        let row = reader.get(&UsersRowKind::Key.user_row_key(user))?;
-        row.map_or(Ok(None), |row| Self::from_key_row(reader, cipher, user, &row))
-    }
-
-    fn from_key_row(
-        reader: &'a RowReader,
-        cipher: &'a RowCipher,
-        user: &UserKey,
-        row: &[u8],
-    ) -> Result<Option<Self>, UserReadError> {
-        let (_, key, head) = cipher.open_key_row(user, row, false)?;
-        let mut rows = Self { reader, cipher, person: *user, key, head: UserHead::default() };
-        if let Some(head) = head {
-            return Ok(Some(Self { head, ..rows }));
-        }
-        rows.head = UserHead {
-            consent: rows.read_row(UsersRowKind::Consent)?,
-            facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
-            profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
-            has_event_rows: true,
-            ..UserHead::default()
-        };
-        // A conversion between these reads would look like a user who never refused.
-        if reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
-            Ok(Some(rows))
-        } else {
-            Self::open(reader, cipher, user)
-        }
-    }
-
-    fn into_training_profile(self) -> Result<Option<Pinned<TrainingProfile>>, UserReadError> {
-        let Some(facts) = self.read_facts()? else { return Ok(None) };
-        let found = TrainingProfile {
-            consent: self.read_consent()?,
-            facts,
-            role: self.head.role,
-            created_at: UnixMillis(self.head.created_ms),
-            profile: self.head.profile.try_into()?,
-        };
-        Ok(Some(Pinned::new(self.cipher.home().clone(), found)))
-    }
-
-    fn read_row<M: VersionedRow>(&self, kind: UsersRowKind) -> Result<Option<M>, UserReadError> {
-        let at = kind.user_row_key(&self.person);
-        let value = self.reader.get(&at)?;
-        Ok(value.map(|value| self.cipher.open_row(&self.key, &at, &value)).transpose()?)
-    }
-
-    fn read_rows(&self, kind: UsersRowKind) -> Result<Vec<(Bytes, Bytes)>, UserReadError> {
-        scan_all(self.reader, &kind.user_row_key(&self.person))
-    }
-
-    fn read_consent(&self) -> Result<ConsentState, UserReadError> {
-        Ok(self.head.consent.as_ref().map(ConsentState::from_row).transpose()?.unwrap_or_default())
-    }
-
-    fn read_facts(&self) -> Result<Option<StoredRequestFacts>, UserReadError> {
-        self.head.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
-    }
-
-    fn read_blocked_items(&self) -> Result<Vec<BlockedItem>, UserReadError> {
-        let mut found = Vec::new();
-        for (key, value) in self.read_rows(UsersRowKind::Blocks)? {
-            let row: BlocksRow = self.cipher.open_row(&self.key, &key, &value)?;
-            for block in row.blocks {
-                found.push(BlockedItem {
-                    item: ItemId::new(block.item)?,
-                    at: UnixMillis(block.at_ms),
-                });
-            }
-        }
-        found.sort_by(|a, b| b.at.cmp(&a.at).then_with(|| a.item.cmp(&b.item)));
-        Ok(found)
-    }
 }
 
 impl TryFrom<ProfileRow> for UserProfile {

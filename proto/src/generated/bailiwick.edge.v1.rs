@@ -122,6 +122,9 @@ pub struct TrustedDomain {
     pub roots: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     #[prost(bytes = "vec", tag = "3")]
     pub receipt_key: ::prost::alloc::vec::Vec<u8>,
+    /// Roots that certify nothing any more, and still vouch for receipt keys.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub former_roots: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// The node that has a domain's issuing key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -545,6 +548,9 @@ pub struct ClusterReport {
     /// The server keys of the domain.
     #[prost(message, repeated, tag = "8")]
     pub server_keys: ::prost::alloc::vec::Vec<crate::v1::ServerKey>,
+    /// The number of the domain's receipt key.
+    #[prost(uint32, tag = "9")]
+    pub receipt_key_number: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownNode {
@@ -563,7 +569,7 @@ pub struct KnownNode {
 pub struct Operation {
     #[prost(
         oneof = "operation::Action",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub action: ::core::option::Option<operation::Action>,
 }
@@ -615,6 +621,12 @@ pub mod operation {
         AddServerKey(crate::v1::ServerKey),
         #[prost(string, tag = "18")]
         RevokeServerKey(::prost::alloc::string::String),
+        /// Gives the node a later receipt key, which it does not use yet.
+        #[prost(message, tag = "19")]
+        AddReceiptKey(super::LaterReceiptKey),
+        /// Tells the ledger that the key with this number signs from now on.
+        #[prost(uint32, tag = "20")]
+        UseReceiptKey(u32),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -648,6 +660,18 @@ pub struct EpochKey {
     #[prost(bytes = "vec", tag = "2")]
     pub key: ::prost::alloc::vec::Vec<u8>,
 }
+/// The file `receipt-<number>.key`; see `bailiwick.store.v1.VouchedKey`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LaterReceiptKey {
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub seed: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub root_signature: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "4")]
+    pub made_ms: i64,
+}
 /// The secrets that every node of a domain has.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSecrets {
@@ -659,6 +683,8 @@ pub struct NodeSecrets {
     pub receipt_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "4")]
     pub cluster_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, repeated, tag = "5")]
+    pub later_receipt_keys: ::prost::alloc::vec::Vec<LaterReceiptKey>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinRequest {

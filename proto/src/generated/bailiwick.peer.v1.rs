@@ -39,6 +39,12 @@ pub struct Hello {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The sender's newest `bailiwick.store.v1.DiskMark`.
+    #[prost(bytes = "vec", tag = "19")]
+    pub disk_mark: ::prost::alloc::vec::Vec<u8>,
+    /// The receiver's own marks, as `bailiwick.store.v1.PeerMarks`.
+    #[prost(bytes = "vec", tag = "20")]
+    pub heard_marks: ::prost::alloc::vec::Vec<u8>,
     /// The fields from here on go only to nodes of the same domain.
     /// A value derived from each epoch key that the node has, by epoch.
     #[prost(btree_map = "uint32, bytes", tag = "12")]

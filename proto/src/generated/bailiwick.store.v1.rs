@@ -56,7 +56,7 @@ pub struct ProvenCommand {
 pub struct CommandProof {
     #[prost(string, tag = "1")]
     pub domain: ::prost::alloc::string::String,
-    /// The domain's public key.
+    /// The 32 bytes of the domain's first public key, or an encoded `VouchedKey`.
     #[prost(bytes = "vec", tag = "2")]
     pub key: ::prost::alloc::vec::Vec<u8>,
     /// The issuer, app and scope of the token, or the task of the node. It names no user.
@@ -78,6 +78,20 @@ pub struct DomainStatement {
     pub body: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// The number of the key that signed. The domain's first key has none.
+    #[prost(uint32, tag = "4")]
+    pub key_number: u32,
+}
+/// A later receipt key of a domain. The domain's root vouches for it, so a thief of a node can't make one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VouchedKey {
+    /// It is at least 1, and higher than that of the key before.
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub root_signature: ::prost::alloc::vec::Vec<u8>,
 }
 /// All statements that a domain has ordered so far, except those that the asking node has from `control`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -87,6 +101,12 @@ pub struct DomainLaw {
     /// The position of the domain's last pack file or first keys. These come only by `control`.
     #[prost(uint64, tag = "2")]
     pub position_min: u64,
+    /// The secrets of the cluster that came with the domain's later keys, by their numbers. No log holds them.
+    #[prost(btree_map = "uint32, bytes", tag = "3")]
+    pub cluster_secrets: ::prost::alloc::collections::BTreeMap<
+        u32,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatementBody {
@@ -132,7 +152,7 @@ pub mod statement_body {
 /// A change of the signing domain's own machines.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MachineChange {
-    #[prost(oneof = "machine_change::Change", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "machine_change::Change", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub change: ::core::option::Option<machine_change::Change>,
 }
 /// Nested message and enum types in `MachineChange`.
@@ -166,6 +186,9 @@ pub mod machine_change {
         /// The name of a server key. Its tokens end with it.
         #[prost(string, tag = "9")]
         RevokeServerKey(::prost::alloc::string::String),
+        /// From log version 13 on: the key that signs all later statements. It also brings a new secret of the cluster.
+        #[prost(message, tag = "10")]
+        ReplaceKey(super::VouchedKey),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1172,6 +1195,20 @@ pub struct Expire {
     /// True if the users have asked to start afresh. Their choices then stay.
     #[prost(bool, tag = "8")]
     pub is_reset: bool,
+    /// From log version 13 on.
+    #[prost(message, repeated, tag = "9")]
+    pub renewals: ::prost::alloc::vec::Vec<KeyRenewal>,
+}
+/// Gives a user another data key, and seals all rows again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyRenewal {
+    #[prost(bytes = "vec", tag = "1")]
+    pub row_key: ::prost::alloc::vec::Vec<u8>,
+    /// The key that is replaced. A user who has another one by now stays as it is.
+    #[prost(message, optional, tag = "2")]
+    pub former: ::core::option::Option<WrappedKey>,
+    #[prost(message, optional, tag = "3")]
+    pub key: ::core::option::Option<WrappedKey>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExpireUser {
@@ -2288,6 +2325,49 @@ pub struct GroupStays {
         ::prost::alloc::string::String,
         GroupStay,
     >,
+}
+/// A point in the life of a data directory. Peers remember it, and show it to the node again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskMark {
+    /// The random id of the file with the marks.
+    #[prost(fixed64, tag = "1")]
+    pub series: u64,
+    /// The random id of one start of the node.
+    #[prost(fixed64, tag = "2")]
+    pub run: u64,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    #[prost(int64, tag = "4")]
+    pub at_ms: i64,
+    /// Keyed by the domain's secret, so that no other domain can make a mark.
+    #[prost(bytes = "vec", tag = "5")]
+    pub mac: ::prost::alloc::vec::Vec<u8>,
+}
+/// The file `marks` of a data directory.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskMarks {
+    #[prost(message, optional, tag = "1")]
+    pub own: ::core::option::Option<DiskMark>,
+    /// By domain/name.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub peers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        PeerMarks,
+    >,
+    /// True once a peer has shown a mark that is ahead of this disk.
+    #[prost(bool, tag = "3")]
+    pub is_outdated: bool,
+    /// The last marks of the runs before that of `own`, the newest first.
+    #[prost(message, repeated, tag = "4")]
+    pub former_runs: ::prost::alloc::vec::Vec<DiskMark>,
+}
+/// The last marks that a peer has sent.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeerMarks {
+    #[prost(message, optional, tag = "1")]
+    pub latest: ::core::option::Option<DiskMark>,
+    #[prost(message, optional, tag = "2")]
+    pub of_former_run: ::core::option::Option<DiskMark>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupStay {

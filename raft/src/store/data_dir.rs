@@ -7,6 +7,7 @@
 //! log/          the write-ahead log, which is the truth
 //! state/        the rows changed since each group's snapshot, which can be rebuilt
 //! stays         the users groups that have left this node, or have come back
+//! marks         how far this disk and those of the peers have come
 //! clean         the log indexes before which no file holds deleted rows
 //! snapshots/    one directory for each group
 //! models/       trained models, named by the hash of their content

@@ -98,6 +98,8 @@ impl LogVersion {
     pub const REPORT_CELLS: Self = Self(13);
     /// A complaint follows a guest to its account.
     pub const MOVED_CASES: Self = Self(13);
+    /// Later receipt keys of a domain, and new data keys of its users.
+    pub const NEW_KEYS: Self = Self(13);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(13);

@@ -11,13 +11,16 @@ use bailiwick_auth::{TokenMinter, TokenSettings, TokenVerifier};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::Issuer;
 use bailiwick_core::policy::Service;
+use bailiwick_net::certificates::CertificateAuthority;
 use bailiwick_net::trust::DomainTrust;
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TrustBundle};
 use bailiwick_node::config::NodeConfig;
 use bailiwick_node::environment::Environment;
+use bailiwick_node::keys::vouch_for_seed;
 use bailiwick_node::start::{AdvertisedAddresses, NodeCore, NodeParts};
 use bailiwick_node_cluster::replication::SeedPeer;
 use bailiwick_node_users::crypto::{SecretKey, keys};
+use bailiwick_proto::edge::{Credentials, LaterReceiptKey};
 use bailiwick_testkit::network::{SimIdentity, SimNetwork};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -57,6 +60,37 @@ pub struct ClusterFiles {
     pub tokens: TokenSettings,
     /// The issuer of all tokens. It has the cluster's name.
     pub minter: Arc<TokenMinter>,
+    /// The roots of the domains.
+    pub roots: DomainRoots,
+}
+
+/// The root of each domain, which vouches for its later receipt keys. It certifies no process.
+#[derive(Clone, Default)]
+pub struct DomainRoots(BTreeMap<String, Arc<CertificateAuthority>>);
+
+impl DomainRoots {
+    /// Makes a root, and returns its certificate. That has no time of its making, so that traces repeat.
+    fn add_root(&mut self, domain: &str) -> Result<Vec<u8>, SetupError> {
+        let key = rcgen::KeyPair::generate()?;
+        let certificate = rcgen::CertificateParams::default().self_signed(&key)?.der().to_vec();
+        let root = Credentials { chain: vec![certificate.clone()], key: key.serialize_der() };
+        self.0.insert(domain.to_owned(), CertificateAuthority::from_issuer(&root)?.into());
+        Ok(certificate)
+    }
+
+    /// Makes a later receipt key of a domain, as its operator would.
+    ///
+    /// # Errors
+    /// If there is no such domain.
+    pub fn make_key(
+        &self,
+        domain: &str,
+        number: u32,
+        seed: [u8; 32],
+    ) -> Result<LaterReceiptKey, SetupError> {
+        let root = self.0.get(domain).ok_or("no such domain")?;
+        Ok(vouch_for_seed(root, domain, number, &SecretKey::new(seed), Default::default())?)
+    }
 }
 
 impl ClusterFiles {
@@ -72,13 +106,17 @@ impl ClusterFiles {
         mut draw_key: impl FnMut() -> [u8; 32],
     ) -> Result<Self, SetupError> {
         let mut bundle = TrustBundle { cluster: cluster.parse()?, domains: BTreeMap::new() };
+        let mut roots = DomainRoots::default();
         for domain in domains {
             let folder = root.join("keys").join(domain);
             let receipt_key = keys::create_with_receipt_seed(&folder, &SecretKey::new(draw_key()))?;
             for file in ["epoch-1.key", "row.key"] {
                 fs::write(folder.join(file), draw_key())?;
             }
-            bundle.domains.insert(domain.parse()?, DomainTrust { ca: Vec::new(), receipt_key });
+            let ca = vec![roots.add_root(domain)?.into()];
+            bundle
+                .domains
+                .insert(domain.parse()?, DomainTrust { ca, former_ca: Vec::new(), receipt_key });
         }
         keys::create_cluster_secret(&root.join("cluster.key"))?;
         fs::write(root.join("cluster.key"), draw_key())?;
@@ -96,6 +134,7 @@ impl ClusterFiles {
             bundle: bundle.into(),
             tokens,
             minter: minter.into(),
+            roots,
         })
     }
 

@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
+use bailiwick_core::ids::GroupId;
+use bailiwick_core::placement::choose_members;
+use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1;
 use http::Method;
 use rand::Rng as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::new_keys::order_all;
+use super::rebirth::list_sites;
 use super::{FaultInjector, SimCluster, SimError, cut_off_domain};
 use crate::sim::checks::STANDS_ALONE;
 use crate::sim::client::SimClient;
@@ -16,6 +21,8 @@ use crate::sim::cluster::ROUTERS;
 /// The two parts of the cut, in seconds. The second is enough for a node to start alone.
 const FIRST_PART_S: std::ops::Range<u64> = 35..45;
 const SECOND_PART: Duration = Duration::from_secs(30);
+/// The drift of a domain's clocks during the cut, in milliseconds.
+const DRIFT_MS: std::ops::Range<i64> = -20_000..20_000;
 
 impl FaultInjector {
     pub(super) async fn cut_for_long(&mut self, cluster: &mut SimCluster) -> Result<(), SimError> {
@@ -24,10 +31,33 @@ impl FaultInjector {
         cluster.trace.add_line(format_args!("  around {alone}"));
         cut_off_domain(&cluster.links, &cluster.list_processes(), &alone);
         sleep(Duration::from_secs(self.dice.random_range(FIRST_PART_S))).await;
-        let restarts = self.dice.random_ratio(1, 2);
-        let names = Vec::from_iter(
-            cluster.nodes_in(&alone).filter(|_| restarts).map(|node| node.name().clone()),
-        );
+        if self.dice.random() {
+            let drift_ms = self.dice.random_range(DRIFT_MS);
+            cluster.trace.add_line(format_args!("  {alone} drifts by {drift_ms} ms"));
+            cluster.nodes_in(&alone).for_each(|node| node.set_clock_skew(drift_ms));
+        }
+        if self.dice.random() {
+            let number = self.spread_key(cluster, &alone).await?;
+            order_all(cluster, &alone, Action::UseReceiptKey(number)).await?;
+        }
+        if self.dice.random() {
+            self.cut_power_of_domain(cluster, &alone).await?;
+        }
+        sleep(SECOND_PART).await;
+        self.check_sides(cluster, &alone).await?;
+        cluster.links.heal();
+        // The operator sets the clocks only once the nodes have met again.
+        self.wait_duration().await;
+        cluster.nodes_in(&alone).for_each(|node| node.set_clock_skew(0));
+        Ok(())
+    }
+
+    pub(super) async fn cut_power_of_domain(
+        &mut self,
+        cluster: &mut SimCluster,
+        domain: &str,
+    ) -> Result<(), SimError> {
+        let names = Vec::from_iter(cluster.nodes_in(domain).map(|node| node.name().clone()));
         for name in &names {
             let rows = self.pick_data_loss();
             self.cut_power(cluster, name, rows).await?;
@@ -35,37 +65,42 @@ impl FaultInjector {
         for name in &names {
             self.start_node(cluster, name).await?;
         }
-        sleep(SECOND_PART).await;
-        for words in check_sides(cluster, &alone).await? {
-            self.observer.record_violation(STANDS_ALONE, words);
+        Ok(())
+    }
+
+    pub(super) async fn check_sides(
+        &self,
+        cluster: &SimCluster,
+        alone: &str,
+    ) -> Result<(), SimError> {
+        let cores = cluster.nodes.values().filter_map(|node| node.core());
+        let mut found =
+            Vec::from_iter(cores.flat_map(|core| core.services().cluster.unready_reasons()));
+        let voters = choose_members(&GroupId::Catalog(0), &list_sites(cluster)).voters;
+        let own_votes = voters.iter().filter(|node| node.domain.as_str() == alone).count();
+        // An erased user's event would count as one from before the erasure.
+        let name = format!("robinson-{}", cluster.began.elapsed().as_secs());
+        for (edge, router) in &cluster.routers {
+            let side_votes = if edge == alone { own_votes } else { voters.len() - own_votes };
+            for (_, domain, home) in ROUTERS {
+                let scopes = "recommend events person items:write";
+                let user = SimClient::new(router, &cluster.tokens.mint(&name, home, scopes)?);
+                let faults = if domain == edge {
+                    check_resident(&user, side_votes * 2 <= voters.len()).await
+                } else if domain == alone || edge == alone {
+                    check_variant(&user, "editorial").await.into_iter().collect()
+                } else {
+                    Vec::new()
+                };
+                found.extend(faults.into_iter().map(|fault| format!("{home} at {edge}: {fault}")));
+            }
         }
-        cluster.links.heal();
+        found.into_iter().for_each(|words| self.observer.record_violation(STANDS_ALONE, words));
         Ok(())
     }
 }
 
-async fn check_sides(cluster: &SimCluster, alone: &str) -> Result<Vec<String>, SimError> {
-    let cores = cluster.nodes.values().filter_map(|node| node.core());
-    let mut found =
-        Vec::from_iter(cores.flat_map(|core| core.services().cluster.unready_reasons()));
-    for (edge, router) in &cluster.routers {
-        for (_, domain, home) in ROUTERS {
-            let scopes = "recommend events person items:write";
-            let user = SimClient::new(router, &cluster.tokens.mint("robinson", home, scopes)?);
-            let faults = match domain == edge {
-                true => check_resident(&user, domain == alone).await,
-                false if domain == alone || edge == alone => {
-                    check_variant(&user, "editorial").await.into_iter().collect()
-                }
-                false => Vec::new(),
-            };
-            found.extend(faults.into_iter().map(|fault| format!("{home} at {edge}: {fault}")));
-        }
-    }
-    Ok(found)
-}
-
-async fn check_resident(user: &SimClient, is_alone: bool) -> Vec<String> {
+async fn check_resident(user: &SimClient, lacks_majority: bool) -> Vec<String> {
     let mut found = Vec::new();
     let events = json!({"events": [{"id": "friday", "kind": "like", "item": "shelf-1"}]});
     for (method, path, body, expected) in [
@@ -84,7 +119,7 @@ async fn check_resident(user: &SimClient, is_alone: bool) -> Vec<String> {
         // A replica may answer by rows that are a second old.
         sleep(Duration::from_secs(1)).await;
     }
-    if is_alone {
+    if lacks_majority {
         let item = json!({"item": "raft", "title": "A raft"}).to_string();
         let answer = user
             .send_text(Method::PUT, "/v1/items", "application/x-ndjson", item)

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ORDER_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Returns whether `holds` became true in time.
-async fn comes_true(holds: impl Fn() -> bool) -> bool {
+pub(super) async fn comes_true(holds: impl Fn() -> bool) -> bool {
     let began = Instant::now();
     while !holds() && began.elapsed() < ORDER_TIME_MAX {
         sleep(POLL_INTERVAL).await;
@@ -33,7 +33,7 @@ async fn comes_true(holds: impl Fn() -> bool) -> bool {
 }
 
 /// Gives an order until the node takes it, as `bailiwick cluster` does during an election.
-async fn give_order(node: &NodeCore, action: Action) -> Result<(), SimError> {
+pub(super) async fn give_order(node: &NodeCore, action: Action) -> Result<(), SimError> {
     let began = Instant::now();
     loop {
         match node.services().operator.apply_action(action.clone()).await {
@@ -75,7 +75,7 @@ impl FaultInjector {
         Ok(nodes)
     }
 
-    fn demand(&self, holds: bool, broken: String) {
+    pub(super) fn demand(&self, holds: bool, broken: String) {
         if !holds {
             self.observer.record_violation(OPERATORS_OBEYED, broken);
         }

@@ -78,7 +78,7 @@ fn list_cores(cluster: &SimCluster) -> impl Iterator<Item = (&NodeName, &NodeCor
     cluster.nodes.iter().filter_map(|(name, node)| Some((name, &**node.core()?)))
 }
 
-fn list_sites(cluster: &SimCluster) -> Vec<NodeLocation> {
+pub(super) fn list_sites(cluster: &SimCluster) -> Vec<NodeLocation> {
     cluster.nodes.values().map(|node| node.setup().identity.to_node_location()).collect()
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bailiwick_base::clock::Clock;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_ledger::{ProvenBytes, read_joining_key};
+use bailiwick_ledger::ProvenBytes;
 use bailiwick_net::SharedTrust;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
@@ -21,6 +21,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
+use super::domain_keys::{brings_no_false_key, is_domain_key};
 use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within_bound};
 use super::sender::{KnownMember, check_sender};
 use crate::control::{
@@ -182,24 +183,19 @@ impl MessageGate {
             return Ok((self.catalog.check_command)(command)?);
         }
         match decode_control_command(command)? {
-            (Change::Statement(statement), _) => self.check_joining_key(&statement),
+            (Change::Statement(statement), _) => self.check_stated_key(&statement),
             _ => Ok(()),
         }
     }
 
-    fn check_joining_key(&self, statement: &DomainStatement) -> Result<(), CommandFault> {
-        read_joining_key(statement).map_or(Ok(()), |key| self.check_key(&statement.domain, &key))
+    fn check_stated_key(&self, statement: &DomainStatement) -> Result<(), CommandFault> {
+        let is_true = brings_no_false_key(&self.trust.current(), statement);
+        is_true.then_some(()).ok_or_else(|| CommandFault::false_key(&statement.domain))
     }
 
     fn check_key(&self, domain: &str, key: &[u8]) -> Result<(), CommandFault> {
-        let bundle = self.trust.current();
-        let is_trusted = bundle
-            .domains
-            .iter()
-            .any(|(name, trust)| name.as_str() == domain && trust.receipt_key == key);
-        is_trusted
-            .then_some(())
-            .ok_or_else(|| CommandFault::FalseKey(domain.chars().take(64).collect()))
+        let is_trusted = is_domain_key(&self.trust.current(), domain, key);
+        is_trusted.then_some(()).ok_or_else(|| CommandFault::false_key(domain))
     }
 
     /// Checks that a command is the sender's to propose.
@@ -246,7 +242,7 @@ impl MessageGate {
             self.refusals.record(RefusalKind::Snapshot, group.id(), from, why)
         };
         let proven = ProvenBytes::verify(group.id(), header).map_err(|why| refuse(&why))?;
-        self.check_key(from.domain.as_str(), &proven.key.0).map_err(|why| refuse(&why))?;
+        self.check_key(from.domain.as_str(), &proven.key.to_bytes()).map_err(|why| refuse(&why))?;
         tracing::info!(group = %group.id(), %from, "receives a signed snapshot");
         Ok(proven.command)
     }
@@ -286,7 +282,7 @@ impl MessageGate {
             if let Some(domain) = find_key_domain(group.id(), row, &self.catalog) {
                 self.check_key(domain, &row.value)?;
             } else if let Some(audit) = &mut audit {
-                audit.add_row(row)?.iter().try_for_each(|new| self.check_joining_key(new))?;
+                audit.add_row(row)?.iter().try_for_each(|new| self.check_stated_key(new))?;
             }
             Ok(())
         })?;
@@ -325,6 +321,14 @@ fn find_key_domain<'a>(
 pub enum CommandFault {
     #[error(transparent)]
     Unreadable(#[from] CommandDecodeError),
-    #[error("this node's trust.toml does not have that key for domain {0:?}")]
+    #[error(
+        "this node's trust.toml does not have that key for domain {0:?}, nor a root that vouches for it"
+    )]
     FalseKey(String),
+}
+
+impl CommandFault {
+    fn false_key(domain: &str) -> Self {
+        Self::FalseKey(domain.chars().take(64).collect())
+    }
 }

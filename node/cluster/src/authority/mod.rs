@@ -6,8 +6,10 @@
 //!   a refused message is a lost one, so replicas can't come to differ.
 //! - The ledger and [`crate::proofs`] judge a command when it is applied, by the log alone.
 
+mod domain_keys;
 mod gate;
 mod log_order;
 mod sender;
 
+pub use domain_keys::{brings_no_false_key, is_domain_key};
 pub use gate::MessageGate;

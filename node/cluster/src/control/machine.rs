@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
-use bailiwick_ledger::{Ledger, LedgerRefusal};
+use bailiwick_ledger::{DomainKey, Ledger, LedgerRefusal, read_stated_key};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::control_row::Row;
@@ -139,6 +139,12 @@ impl ControlMachine {
         };
         let key = ControlKey::Entry(ledger.position() + 1);
         put_row(view, key, Row::Entry(entry.clone())).map_err(refused_failure)?;
+        // The former key proves no command from here on.
+        let new_key = read_stated_key(statement).and_then(|key| DomainKey::from_bytes(&key).ok());
+        if let Some(later @ DomainKey::Later(_)) = new_key {
+            view.put(&domain_key_row(&statement.domain), later.to_bytes())
+                .map_err(refused_failure)?;
+        }
         Ok(Arc::make_mut(&mut ledger)
             .record(entry)
             .inspect_err(|why| view.halt(why.to_string()))?)

@@ -115,6 +115,9 @@ pub(super) fn find_later_version(
         Content::Machine(MachineChange {
             change: Some(Change::AddServerKey(_) | Change::RevokeServerKey(_)),
         }) => return Some((LogVersion::SERVER_KEYS, "server keys")),
+        Content::Machine(MachineChange { change: Some(Change::ReplaceKey(_)) }) => {
+            return Some((LogVersion::NEW_KEYS, "new keys"));
+        }
         Content::Machine(_) => return Some(machines),
         Content::SettleStatement(_) => {
             return Some((LogVersion::DOMAIN_ORDER, "statements in a domain's own order"));

@@ -34,6 +34,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Receives the hello of a peer.
 pub type OnHello = Box<dyn Fn(&VerifiedPeer, Hello) + Send + Sync>;
 
+/// Says by a peer's latest hello whether this node's disk may be older than the peer remembers.
+pub(super) type DiskDoubt = Box<dyn Fn(&NodeId, Option<&Hello>) -> bool + Send + Sync>;
+
 /// The services that nodes offer each other besides Raft.
 pub trait PeerServices: Send + Sync + 'static {
     /// Answers a call of a service's method.
@@ -68,6 +71,8 @@ pub struct PeerRpcHandler {
     pub statuses: Arc<PeerStatuses>,
     /// Receives the hellos of peers.
     pub on_hello: OnHello,
+    /// An older disk has forgotten votes and entries, so it takes no part in Raft.
+    pub doubts_disk: DiskDoubt,
 }
 
 fn codec_failure(error: CodecError) -> Failure {
@@ -115,6 +120,12 @@ impl PeerRpcHandler {
             target.group.as_ref().ok_or_else(|| Failure::invalid("the request names no group"))?;
         let missing = || Failure::new(ErrorKind::Unavailable, format!("{id} does not run here"));
         let (groups, group) = (self.groups.clone(), self.groups.get(id).ok_or_else(missing)?);
+        let peer = from.node_id();
+        let doubt =
+            self.statuses.read_hello(&peer, |hello, _| (self.doubts_disk)(&peer, Some(hello)));
+        if doubt.unwrap_or_else(|| (self.doubts_disk)(&peer, None)) {
+            return Err(Failure::new(ErrorKind::Unavailable, "this node is starting"));
+        }
         let cluster_id = self.statuses.read_hello(&from.node_id(), |hello, _| hello.cluster_id);
         self.gate.check_cluster(id, &from.node_id(), cluster_id.unwrap_or_default())?;
         Ok(GroupEntrance { gate: Arc::clone(&self.gate), groups, group, from: from.node_id() })

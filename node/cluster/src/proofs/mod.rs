@@ -1,13 +1,14 @@
 //! The proofs of commands about items and models, and the counts of what a node refuses its peers.
 //!
 //! A group's state keeps the key of each domain, from the first command that the domain signed there. No replica takes
-//! such a command into its log unless the key is that of `trust.toml`.
+//! such a command into its log unless `trust.toml` vouches for the key. The first command under a later key ends the
+//! earlier ones.
 
 mod catalog;
 mod refusals;
 
 use bailiwick_core::ids::{DomainId, GroupId};
-use bailiwick_ledger::{LedgerRefusal, ProvenBytes};
+use bailiwick_ledger::{DomainKey, LedgerRefusal, ProvenBytes};
 use bailiwick_raft::store::machine::{CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
 
@@ -31,9 +32,11 @@ pub(crate) fn open_proven_command<'a>(
     }
     let ProvenBytes { command, domain, key } = ProvenBytes::verify(group, bytes)?;
     let row_key = key_row(domain.as_str());
-    let is_domain_key = match view.get(&row_key) {
-        Some(known) => *known == key.0,
-        None => view.put(&row_key, key.0.to_vec()).is_ok(),
+    let is_domain_key = match view.get(&row_key).map(|known| DomainKey::from_bytes(&known)) {
+        Some(Err(_)) => false,
+        Some(Ok(known)) if known.number() > key.number() => return Err(LedgerRefusal::OtherKey),
+        Some(Ok(known)) if known.number() == key.number() => known.public_key() == key.public_key(),
+        Some(Ok(_)) | None => view.put(&row_key, key.to_bytes()).is_ok(),
     };
     is_domain_key.then_some((command, Some(domain))).ok_or(LedgerRefusal::WrongSignature)
 }

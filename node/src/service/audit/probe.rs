@@ -64,7 +64,7 @@ impl AuditService {
         let start = u64::from_be_bytes(key.as_bytes().first_chunk().copied().unwrap_or_default());
         let (marker, masked_key) = (derive_text(&seed, "marker"), start ^ derive_mask(&seed));
         let body = ProbeBody { domain: domain.clone(), seed, masked_key }.encode_to_vec();
-        let signature = self.context.signer.sign_for_audit(&[b"probe", &body]);
+        let signature = self.context.keys.signer.sign_for_audit(&[b"probe", &body]);
         let probe = BASE64URL_NOPAD.encode(&SignedProbe { body, signature }.encode_to_vec());
         let token =
             self.context.mint_own_token((&issuer, &subject, home), "recommend events person");

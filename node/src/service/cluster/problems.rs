@@ -29,6 +29,14 @@ fn describe_lag(group: &RaftGroup) -> String {
     format!("group {} has not caught up: {}", group.id(), group.explain_lag())
 }
 
+/// Says what can't be done while a group that spans domains has no majority.
+fn describe_barred(group: &GroupId) -> &'static str {
+    match group {
+        GroupId::Control => "no machine can join, leave or be revoked",
+        _ => "items and rows can't be changed",
+    }
+}
+
 impl ClusterService {
     /// Returns all that is wrong with this node.
     #[must_use]
@@ -43,6 +51,7 @@ impl ClusterService {
             found.extend(self.compare_keys(peer, hello));
             found.extend(self.compare_settings(peer, hello));
         }
+        found.extend(self.find_key_problems());
         found.extend(self.find_start_problems());
         found.extend(self.find_cut_problems());
         found
@@ -77,14 +86,27 @@ impl ClusterService {
             && self.machine.is_warm.load(Ordering::Relaxed)
     }
 
+    fn find_key_problems(&self) -> impl Iterator<Item = NodeProblem> {
+        let keys = &self.machine.keys;
+        let own = keys.find_missing_key().map(|number| {
+            let text = format!("this node lacks receipt key {number}: run `bailiwick cluster new-keys`, or copy its file");
+            NodeProblem::blocking("receipt key", text)
+        });
+        let shared = keys.cluster.find_missing_secret().map(|domain| {
+            let text = format!("this node lacks the cluster's secret from {domain}: if that domain is gone, run `bailiwick cluster new-keys`");
+            NodeProblem::warning("secret", text)
+        });
+        own.into_iter().chain(shared)
+    }
+
     fn find_cut_problems(&self) -> Vec<NodeProblem> {
         let behind = self.groups.iter().filter(|group| is_behind(group)).filter_map(|group| {
             let is_arriving = group.id().pinned_to().is_some() && !group.is_served();
             match group.find_obstacle() {
                 Some(_) if is_arriving || self.can_do_without(&group) => Some(describe_lag(&group)),
                 None if self.can_do_without(&group) => Some(format!(
-                    "group {} has no majority here, and is served as it last was; if its other nodes run, open the UDP ports (7000) both ways",
-                    group.id()
+                    "group {} has no majority here, and is served as it last was, so {}; if its other nodes run, open the UDP ports (7000) both ways",
+                    group.id(), describe_barred(group.id())
                 )),
                 _ => None,
             }

@@ -121,7 +121,8 @@ impl ErasureService {
             found: erasure.and_then(|erasure| tell_found(&erasure.progress)),
             ..v1::ErasureReceipt::default()
         };
-        let signature = self.users.receipt_signer.sign_erasure(&receipt, self.context.now());
+        let signature =
+            self.context.keys.receipt_signer().sign_erasure(&receipt, self.context.now());
         Ok(v1::ErasureReceipt {
             signature,
             revision: self.revisions.mint(group, log_index),
@@ -215,7 +216,7 @@ impl ErasureService {
             found,
         };
         Ok(v1::Erasure {
-            signature: self.users.receipt_signer.sign_erasure(&report, self.context.now()),
+            signature: self.context.keys.receipt_signer().sign_erasure(&report, self.context.now()),
             ..report
         })
     }

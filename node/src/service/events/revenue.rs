@@ -22,7 +22,9 @@ impl EventService {
         let (user, mut by_group) = (pending.key.as_bytes(), BTreeMap::<_, Vec<_>>::new());
         let purchases = purchases.iter().map(|event| (event, false));
         for (event, is_refund) in purchases.chain(refunds.iter().map(|event| (event, true))) {
-            let Some((id, label)) = self.context.log_id_key.open_id(&event.log_id) else {
+            let opened =
+                self.context.keys.cluster.open_stored(|keys| keys.log_ids.open_id(&event.log_id));
+            let Some((id, label)) = opened else {
                 continue;
             };
             by_group.entry(self.choose_group(&id)).or_default().push(RevenueChange {

@@ -13,6 +13,7 @@ use bailiwick_raft::types::LogVersion;
 
 use super::EventService;
 use super::from_abroad::error_to_failure;
+use crate::keys::LIST_GRACE_MS;
 use crate::service::caller::VerifiedCaller;
 
 /// The days after its list on which a reaction still counts.
@@ -129,9 +130,12 @@ impl EventService {
 
     /// Returns the id and the label of a list whose reactions still count.
     pub(super) fn open_list(&self, log_id: &str) -> Result<([u8; 16], ListLabel), FieldProblem> {
-        let opened = self.context.log_id_key.open_id(log_id);
-        let (id, label) =
-            opened.ok_or(("log_id", "is not the `decision.log_id` of a list of this cluster"))?;
+        let unknown = ("log_id", "is not the `decision.log_id` of a list of this cluster");
+        let (id, label) = self
+            .context
+            .keys
+            .cluster
+            .open_with(LIST_GRACE_MS, |keys| keys.log_ids.open_id(log_id).ok_or(unknown))?;
         if self.today().saturating_sub(label.day) > LIST_DAYS_MAX {
             return Err(("log_id", "is of a list that is more than a week old"));
         }

@@ -15,7 +15,7 @@ use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::wire::call_domestic;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, LogIdKey, find_decisions};
+use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
@@ -25,6 +25,7 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;
+use crate::keys::ClusterKeyRing;
 use crate::service::UserAccess;
 use crate::service::user::access::LocalUser;
 use crate::service::user::person::CONCURRENT_GUESTS;
@@ -94,7 +95,7 @@ impl DecisionFinder {
         records.retain(|(_, record)| record.at_ms >= since_ms && is_allowed(&record.home));
         export.decisions = records
             .into_iter()
-            .map(|found| decision_to_proto(found, &self.users.context.log_id_key))
+            .map(|found| decision_to_proto(found, &self.users.context.keys.cluster))
             .collect();
         export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
         Ok(())
@@ -165,12 +166,17 @@ impl DecisionFinder {
 
 fn decision_to_proto(
     (node, record): (&NodeId, DecisionRecord),
-    key: &LogIdKey,
+    ring: &ClusterKeyRing,
 ) -> v1::LoggedDecision {
+    let (id, label) = (&record.log_id, &record.label);
+    let log_id = ring.open_stored(|keys| {
+        keys.log_ids.has_made(id, label).then(|| keys.log_ids.format_id(id, label))
+    });
     let pack_to_proto = |DecidedPack { pack, version, hash }| v1::PackRef { pack, version, hash };
     v1::LoggedDecision {
         at: time_to_rfc3339(UnixMillis(record.at_ms)).unwrap_or_default(),
-        log_id: key.format_id(&record.log_id, &record.label),
+        // A decision about events has a random id, and no label.
+        log_id: log_id.unwrap_or_else(|| ring.first.log_ids.format_id(id, label)),
         node: node.name.to_string(),
         operation: record.operation,
         facts: Some(v1::AppFacts {

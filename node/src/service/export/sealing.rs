@@ -83,7 +83,7 @@ impl DecisionFinder {
             offset,
             length,
             sha256: sha256.into(),
-            signature: self.users.context.signer.sign_for_audit(&[text.as_bytes()]),
+            signature: self.users.context.keys.signer.sign_for_audit(&[text.as_bytes()]),
             expires_ms: expiry.find_end(name).0,
         };
         self.users.commit_plain(&shard, Change::LogHead(head)).await.map(drop)

@@ -42,7 +42,7 @@ use super::user::context::{UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
-use crate::service::recommend::page_key::PageKey;
+use crate::keys::TOKEN_GRACE_MS;
 use crate::shards::OpenUser;
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
@@ -89,7 +89,6 @@ pub struct RecommendService {
     /// Counts the lists for the report.
     pub(crate) events: Arc<EventService>,
     pub(crate) list_meter: ListMeter,
-    pub(crate) page_key: PageKey,
     /// The counts that this domain releases.
     pub(crate) popularity_cache: PopularityCache,
     /// The objectives besides relevance, and the settings of exploration.
@@ -136,7 +135,9 @@ impl RecommendService {
             self.items.read_latest(|_| Ok(())).await?;
             check()?;
         }
-        let shown = self.page_key.open_token(query.page.as_deref(), caller.user_identity())?;
+        let shown = self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
+            keys.pages.open_token(query.page.as_deref(), caller.user_identity())
+        })?;
         // A user's blocks also hold while their home is STRICT for lack of a lease.
         let known = self.context.resolve_law(caller.home(), &caller.location);
         let load = self.users.load_user_context(caller, None, query.receipt.as_deref(), &known);
@@ -262,8 +263,9 @@ impl RecommendService {
         let measured = meter.run_stage(RequestStage::Measure, measure);
         let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
-        let next_page =
-            ranking.has_more.then(|| self.page_key.seal_token(&shown, caller.user_identity()));
+        let next_page = ranking.has_more.then(|| {
+            self.context.keys.cluster.current().pages.seal_token(&shown, caller.user_identity())
+        });
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
         let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);

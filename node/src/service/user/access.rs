@@ -10,7 +10,6 @@ use bailiwick_core::policy::ApplicableLaw;
 use bailiwick_net::{SharedTrust, VerifiedPeer};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
-use bailiwick_node_users::consent_receipt::ReceiptSigner;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{
     BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
@@ -48,20 +47,18 @@ pub struct UserAccess {
     pub(in crate::service) shards: Arc<UserShards>,
     pub(in crate::service) remote_domains: RemoteDomainClient,
     pub(in crate::service) trust: SharedTrust,
-    pub(in crate::service) receipt_signer: ReceiptSigner,
 }
 
 impl UserAccess {
-    /// Access to the users in `shards`. `trust` has the receipt keys of all domains.
+    /// Access to the users in `shards`. `trust` has the first receipt keys of all domains.
     #[must_use]
     pub fn new(
         context: Arc<ServiceContext>,
         shards: Arc<UserShards>,
         remote_domains: RemoteDomainClient,
         trust: SharedTrust,
-        receipt_signer: ReceiptSigner,
     ) -> Self {
-        Self { context, shards, remote_domains, trust, receipt_signer }
+        Self { context, shards, remote_domains, trust }
     }
 
     /// The users of this domain, by group.
@@ -349,7 +346,7 @@ impl UserAccess {
         let toggle = known.toggle_for_events(caller.issued_by());
         let choices = ConsentState { toggle, ..known.choices.clone() };
         let vouched = (&choices, known.child_age().map(|(band, _)| band));
-        Some(self.receipt_signer.sign_receipt(
+        Some(self.context.keys.receipt_signer().sign_receipt(
             vouched,
             blocked,
             &user,

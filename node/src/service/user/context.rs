@@ -261,8 +261,11 @@ impl UserAccess {
     ) -> Option<ReceiptClaims> {
         let (user_digest, audience) = caller.receipt_subject()?;
         let holder = ExpectedSubject { user_digest: &user_digest, home, audience };
-        let bundle = self.trust.current();
-        let keys = bundle.domains.iter().map(|(domain, trust)| (domain.clone(), trust.receipt_key));
+        let (bundle, ledger) = (self.trust.current(), self.context.policy.read_ledger());
+        let keys = bundle.domains.iter().map(|(domain, trust)| {
+            let later = ledger.list_key_changes(domain).map(|change| change.key.0);
+            (domain.clone(), [trust.receipt_key].into_iter().chain(later).collect())
+        });
         let read = bailiwick_node_users::consent_receipt::ReceiptKeys::new(keys.collect()).verify(
             text,
             &holder,

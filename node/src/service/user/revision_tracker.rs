@@ -6,14 +6,15 @@ use std::time::Duration;
 use bailiwick_core::ids::GroupId;
 use bailiwick_core::limits;
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_users::revision::{GroupIncarnation, GroupRevision, RevisionKeys};
+use bailiwick_node_users::revision::{GroupIncarnation, GroupRevision};
 use bailiwick_proto::failure::Failure;
 
+use crate::keys::{ReplaceableKeys, TOKEN_GRACE_MS};
 use crate::shards::UserShards;
 
 /// Mints revisions of the groups that this node reads, and waits for them.
 pub struct RevisionTracker {
-    keys: RevisionKeys,
+    keys: Arc<ReplaceableKeys>,
     shards: Arc<UserShards>,
     control: Arc<ControlState>,
 }
@@ -21,7 +22,11 @@ pub struct RevisionTracker {
 impl RevisionTracker {
     /// A tracker for the catalog and for `shards`.
     #[must_use]
-    pub fn new(keys: RevisionKeys, shards: Arc<UserShards>, control: Arc<ControlState>) -> Self {
+    pub fn new(
+        keys: Arc<ReplaceableKeys>,
+        shards: Arc<UserShards>,
+        control: Arc<ControlState>,
+    ) -> Self {
         Self { keys, shards, control }
     }
 
@@ -34,21 +39,26 @@ impl RevisionTracker {
     pub(in crate::service) fn mint(&self, group: &GroupId, log_index: u64) -> Option<String> {
         let incarnation = self.incarnation();
         self.keys
+            .cluster
+            .current()
+            .revisions
             .mint_revision(&GroupRevision { group: group.clone(), log_index, incarnation })
             .ok()
     }
 
     /// Waits until the reads that follow have the revision, if there is one.
     pub(in crate::service) async fn wait_for(&self, revision: Option<&str>) -> Result<(), Failure> {
-        let Some(text) = revision.filter(|text| !text.is_empty() && !self.keys.is_foreign(text))
+        let Some(text) = revision
+            .filter(|text| !text.is_empty() && !self.keys.cluster.first.revisions.is_foreign(text))
         else {
             return Ok(());
         };
         let (shards, groups) = (&self.shards, &self.shards.groups);
         let is_known =
             |group: &GroupId| groups.get(group).is_some() || shards.find(group).is_some();
-        let revision =
-            self.keys.verify(text, |group| is_known(group).then(|| self.incarnation()))?;
+        let revision = self.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
+            keys.revisions.verify(text, |group| is_known(group).then(|| self.incarnation()))
+        })?;
         let timeout = Duration::from_millis(limits::REVISION_WAIT_MS_MAX);
         if let Some(shard) = shards.find(&revision.group) {
             shard.group.wait_applied(revision.log_index, timeout).await?;

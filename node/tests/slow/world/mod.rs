@@ -59,7 +59,7 @@ struct Running {
 pub struct TestCluster {
     root: tempfile::TempDir,
     pub net: SimNetwork,
-    files: ClusterFiles,
+    pub files: ClusterFiles,
     members: &'static [(&'static str, &'static str)],
     nodes: BTreeMap<&'static str, Running>,
     schedule: RetrainingSchedule,
@@ -146,6 +146,10 @@ impl TestCluster {
 
     pub fn data_dir(&self, name: &str) -> PathBuf {
         self.root.path().join("nodes").join(name)
+    }
+
+    pub fn keys_dir(&self, domain: &str) -> PathBuf {
+        self.root.path().join("keys").join(domain)
     }
 
     fn plan_node(&self, name: &str) -> NodePlan {

@@ -111,7 +111,7 @@ pub(crate) fn apply_command(
         (Err(ApplyError::Refused(refusal)), Some(Change::Person(change)))
             if has_heads && refusal.code == UsersRefusal::Erased =>
         {
-            note_refused_key(&mut batch, change)?;
+            note_refused_key(&mut batch, &parse_user_key(&change.row_key)?)?;
             Ok((batch.into_writes(), Err(refusal)))
         }
         (outcome, _) => Ok((batch.into_writes(), Ok(outcome?))),
@@ -119,11 +119,11 @@ pub(crate) fn apply_command(
 }
 
 /// A command from before an erasure brings the erased key into the log again. The erasure must outlast that entry too.
-fn note_refused_key(
+pub(super) fn note_refused_key(
     batch: &mut CommandBatch<'_, '_>,
-    change: &PersonChange,
+    user: &UserKey,
 ) -> Result<(), ApplyError> {
-    let at = tombstone_key(&parse_user_key(&change.row_key)?);
+    let at = tombstone_key(user);
     let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
     batch.put_plain(at, &TombstoneRow { refused_index: batch.log_index(), ..row })
 }

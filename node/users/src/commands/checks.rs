@@ -44,9 +44,14 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
             let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
             cipher.unwrap_marks_key(&user, &marks)?;
         }
+        Some(Change::Expire(change)) => {
+            for renewal in &change.renewals {
+                let user = parse_user_key(&renewal.row_key)?;
+                cipher.unwrap_data_key(&user, &renewal.key.clone().unwrap_or_default())?;
+            }
+        }
         Some(
             Change::Erased(_)
-            | Change::Expire(_)
             | Change::DeskCase(_)
             | Change::LogHead(_)
             | Change::Census(_)

@@ -9,6 +9,7 @@ use bailiwick_raft::types::LogVersion;
 use super::anonymous_events::delete_expired_marks;
 use super::apply::parse_user_key;
 use super::cases::delete_complaint;
+use super::key_renewal::renew_keys;
 use super::log_heads::note_expired_head;
 use super::orders::note_expired_mark;
 use super::user_writer::{UserWriter, delete_user};
@@ -43,6 +44,7 @@ pub(super) fn apply(
         return Err(CommandRefusal::malformed("the users are not in order").into());
     }
     let mut progress = ExpiryProgress::default();
+    progress.outcome.is_unfinished = renew_keys(batch, &change.renewals)?;
     for due in &change.users {
         let user = parse_user_key(&due.row_key)?;
         if progress.read_events >= READ_EVENTS_MAX {

@@ -9,6 +9,7 @@ mod domain_order;
 pub(super) mod erase;
 mod event_rows;
 mod expire;
+mod key_renewal;
 pub(super) mod links;
 pub(crate) mod log_heads;
 pub(super) mod orders;

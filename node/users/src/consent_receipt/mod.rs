@@ -100,6 +100,8 @@ impl ReceiptError {
 pub struct ReceiptSigner {
     domain: DomainId,
     key_pair: Ed25519KeyPair,
+    /// The number of a later key.
+    key_number: Option<u32>,
 }
 
 impl ReceiptSigner {
@@ -110,14 +112,21 @@ impl ReceiptSigner {
     pub fn new(domain: DomainId, seed: &SecretKey) -> Result<Self, SealError> {
         let pair = Ed25519KeyPair::from_seed_unchecked(seed.expose_secret());
         let pair = pair.map_err(|_| SealError::PrimitiveFailed { what: "take a signing key" })?;
-        Ok(Self { domain, key_pair: pair })
+        Ok(Self { domain, key_pair: pair, key_number: None })
+    }
+
+    /// Returns the signer of a later key. Each JWS names its number as `kid`.
+    #[must_use]
+    pub fn with_key_number(self, number: u32) -> Self {
+        Self { key_number: Some(number), ..self }
     }
 
     /// Signs the receipt or the report of an erasure as a JWS (RFC 7515). Its claims are `iss`, `iat` and `erasure`.
     #[must_use]
     pub fn sign_erasure(&self, erasure: &impl serde::Serialize, now: UnixMillis) -> Option<String> {
         let claims = serde_json::json!({"iss": self.domain.as_str(), "iat": now.0 / 1000, "erasure": serde_json::to_value(erasure).ok()?});
-        let header = r#"{"alg":"EdDSA","typ":"erasure+jwt"}"#.to_owned();
+        let kid = self.key_number.map(|number| format!(r#","kid":"{number}""#)).unwrap_or_default();
+        let header = format!(r#"{{"alg":"EdDSA","typ":"erasure+jwt"{kid}}}"#);
         let input = [header, claims.to_string()].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
         Some(format!("{input}.{}", URL_SAFE_NO_PAD.encode(self.key_pair.sign(input.as_bytes()))))
     }
@@ -190,7 +199,7 @@ pub struct ExpectedSubject<'a> {
 pub enum ReceiptFreshness {
     /// The receipt may grant.
     Fresh,
-    /// The receipt is too old, or from the future. Only its restrictions count.
+    /// The receipt is too old, from the future, or signed with a former key. Only its restrictions count.
     Untimely,
 }
 
@@ -243,12 +252,19 @@ impl ReceiptClaims {
 
 /// The public keys of the domains, by which receipts are verified.
 #[derive(Debug, Clone, Default)]
-pub struct ReceiptKeys(BTreeMap<DomainId, [u8; 32]>);
+pub struct ReceiptKeys(BTreeMap<DomainId, Vec<[u8; 32]>>);
+
+/// The body of a receipt whose signature is valid.
+pub(crate) struct VerifiedBody {
+    body: ReceiptBody,
+    /// A thief may know the key that signed, so the receipt grants nothing.
+    has_former_key: bool,
+}
 
 impl ReceiptKeys {
-    /// Takes one key per domain.
+    /// Takes the keys that each domain has had, the newest last.
     #[must_use]
-    pub fn new(keys: BTreeMap<DomainId, [u8; 32]>) -> Self {
+    pub fn new(keys: BTreeMap<DomainId, Vec<[u8; 32]>>) -> Self {
         Self(keys)
     }
 
@@ -263,7 +279,7 @@ impl ReceiptKeys {
         expected: &ExpectedSubject<'_>,
         now: UnixMillis,
     ) -> Result<ReceiptClaims, ReceiptError> {
-        let body = self.verify_signature(text)?;
+        let VerifiedBody { body, has_former_key } = self.verify_signature(text)?;
         let claims = parse_claims(&body)?;
         if claims.domain != *expected.home {
             return Err(ReceiptError::WrongHome {
@@ -279,11 +295,10 @@ impl ReceiptKeys {
         }
         let age_ms = now.0.saturating_sub(body.issued_ms);
         let timely = (-limits::CLOCK_SKEW_MS_MAX..=limits::RECEIPT_LIFE_MS).contains(&age_ms);
-        Ok(if timely { claims } else { claims.into_restrictions() })
+        Ok(if timely && !has_former_key { claims } else { claims.into_restrictions() })
     }
 
-    /// Returns the body of a receipt whose signature is valid.
-    pub(crate) fn verify_signature(&self, text: &str) -> Result<ReceiptBody, ReceiptError> {
+    pub(crate) fn verify_signature(&self, text: &str) -> Result<VerifiedBody, ReceiptError> {
         if text.len() > RECEIPT_BYTES_MAX {
             return Err(ReceiptError::TooLong { found: text.len() });
         }
@@ -294,12 +309,14 @@ impl ReceiptKeys {
         let body = ReceiptBody::decode(receipt.body.as_slice());
         let body = body.map_err(|_| ReceiptError::Malformed)?;
         let domain = DomainId::new(body.domain.as_str())?;
-        let key = self.0.get(&domain).ok_or(ReceiptError::UnknownDomain { domain })?;
-        UnparsedPublicKey::new(&ED25519, key)
-            .verify(&signature_input(&receipt.body), &receipt.signature)
-            .map_err(|_| ReceiptError::InvalidSignature)?;
+        let keys = self.0.get(&domain).ok_or(ReceiptError::UnknownDomain { domain })?;
+        let input = signature_input(&receipt.body);
+        let has_signed =
+            |key| UnparsedPublicKey::new(&ED25519, key).verify(&input, &receipt.signature).is_ok();
+        let signer =
+            keys.iter().rfind(|key| has_signed(**key)).ok_or(ReceiptError::InvalidSignature)?;
         check_format(body.format)?;
-        Ok(body)
+        Ok(VerifiedBody { body, has_former_key: keys.last() != Some(signer) })
     }
 }
 

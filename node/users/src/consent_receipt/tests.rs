@@ -20,7 +20,9 @@ fn person(subject: &str) -> UserDigest {
 
 fn keys() -> ReceiptKeys {
     let public = |seed| receipt_public_key(&SecretKey::new([seed; 32])).unwrap();
-    ReceiptKeys::new([(domain("eu"), public(1)), (domain("us"), public(2))].into())
+    ReceiptKeys::new(
+        [(domain("eu"), vec![public(9), public(1)]), (domain("us"), vec![public(2)])].into(),
+    )
 }
 
 fn state(consent: &str, sensitive: &str, toggle: &str) -> ConsentState {
@@ -162,4 +164,16 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
         );
         assert_eq!(claims.blocked_items[0], blocked[0].item);
     }
+}
+
+#[test]
+fn a_receipt_under_a_replaced_key_grants_nothing_and_still_restricts() {
+    let choices = state("granted", "no", "off");
+    let text = signer("eu", 9).sign_receipt((&choices, None), &[], &person("alice"), "app", ISSUED);
+    let claims = verify(&text, ISSUED).unwrap();
+    assert_eq!(claims.freshness, ReceiptFreshness::Untimely);
+    assert_eq!(
+        (claims.consent, claims.sensitive, claims.toggle),
+        (Consent::None, SensitiveConsent::No, PersonalizationToggle::Off)
+    );
 }

@@ -3,6 +3,7 @@
 use bailiwick_core::ids::GroupId;
 use bailiwick_proto::store::Sealed;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use zeroize::Zeroizing;
 
 use super::error::SealError;
 use super::secret::{EntropySource, SecretKey, length_prefix, random_bytes};
@@ -43,7 +44,11 @@ pub struct RowNonce {
 
 /// A data key. Sub-keys keep its uses apart: bodies in the log, rows, and keyed hashes.
 #[derive(Debug, Clone)]
-pub struct DataKey(SecretKey);
+pub struct DataKey {
+    secret: SecretKey,
+    /// The key of the hashes, if this data key has replaced another. Hashes name rows and logged decisions, so they stay.
+    inherited: Option<SecretKey>,
+}
 
 impl DataKey {
     /// Generates a new key.
@@ -51,16 +56,42 @@ impl DataKey {
     /// # Errors
     /// [`SealError::PrimitiveFailed`] when the entropy source fails.
     pub fn generate(entropy: &dyn EntropySource) -> Result<Self, SealError> {
-        random_bytes(entropy).map(|bytes| Self(SecretKey::new(bytes)))
+        random_bytes(entropy).map(|bytes| Self::from_secret(SecretKey::new(bytes)))
     }
 
     /// Takes a secret as the key.
     pub fn from_secret(secret: SecretKey) -> Self {
-        Self(secret)
+        Self { secret, inherited: None }
     }
 
-    pub(super) fn secret(&self) -> &SecretKey {
-        &self.0
+    /// Generates a key that seals anew, and makes the same hashes as this one.
+    pub(crate) fn generate_successor(
+        &self,
+        entropy: &dyn EntropySource,
+    ) -> Result<Self, SealError> {
+        Ok(Self { inherited: Some(self.derive_hash_key()), ..Self::generate(entropy)? })
+    }
+
+    /// Returns whether both keys make the same hashes.
+    pub(crate) fn is_related(&self, other: &Self) -> bool {
+        self.keyed_hash("relation", &[]) == other.keyed_hash("relation", &[])
+    }
+
+    fn derive_hash_key(&self) -> SecretKey {
+        self.inherited.clone().unwrap_or_else(|| self.secret.derive_key("ids"))
+    }
+
+    /// Returns the bytes that an epoch key wraps.
+    pub(super) fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
+        let inherited = self.inherited.as_ref().map_or(&[][..], |key| key.expose_secret());
+        Zeroizing::new([self.secret.expose_secret(), inherited].concat())
+    }
+
+    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, SealError> {
+        let malformed = || SealError::Malformed { what: "a data key" };
+        let (secret, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
+        let inherited = (!rest.is_empty()).then(|| SecretKey::from_slice(rest)).transpose()?;
+        Ok(Self { secret: SecretKey::new(*secret), inherited })
     }
 
     /// Seals a body for the log or the buffer. The proposer draws a random nonce of 96 bits. A user may have 2^32
@@ -74,7 +105,7 @@ impl DataKey {
         context: &SealContext,
         plain: &[u8],
     ) -> Result<Sealed, SealError> {
-        seal_bytes(&self.0.derive_key("log"), random_bytes(entropy)?, context, plain)
+        seal_bytes(&self.secret.derive_key("log"), random_bytes(entropy)?, context, plain)
     }
 
     /// Opens a body.
@@ -82,7 +113,7 @@ impl DataKey {
     /// # Errors
     /// [`SealError::DecryptionFailed`].
     pub fn open_body(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
-        open_bytes(&self.0.derive_key("log"), context, sealed, "a body")
+        open_bytes(&self.secret.derive_key("log"), context, sealed, "a body")
     }
 
     /// Seals a row while a command is applied, with the same bytes on every replica.
@@ -105,12 +136,13 @@ impl DataKey {
     ) -> Result<Sealed, SealError> {
         let index = row_nonce.log_index.to_be_bytes();
         let number = row_nonce.write_number.to_be_bytes();
-        let mac = self.0.derive_key("row nonce").compute_mac(&[&index, &number, &context.0, plain]);
+        let mac =
+            self.secret.derive_key("row nonce").compute_mac(&[&index, &number, &context.0, plain]);
         let mut nonce = [0; NONCE_LEN];
         for (to, from) in nonce.iter_mut().zip(mac) {
             *to = from;
         }
-        seal_bytes(&self.0.derive_key("row"), nonce, context, plain)
+        seal_bytes(&self.secret.derive_key("row"), nonce, context, plain)
     }
 
     /// Opens a row.
@@ -118,7 +150,7 @@ impl DataKey {
     /// # Errors
     /// [`SealError::DecryptionFailed`].
     pub fn open_row(&self, context: &SealContext, sealed: &Sealed) -> Result<Vec<u8>, SealError> {
-        open_bytes(&self.0.derive_key("row"), context, sealed, "a row")
+        open_bytes(&self.secret.derive_key("row"), context, sealed, "a row")
     }
 
     /// Returns a keyed hash that names an object of the user in a row key. Without the data key, it can't be computed
@@ -127,7 +159,7 @@ impl DataKey {
     pub fn keyed_hash(&self, what: &str, parts: &[&[u8]]) -> [u8; 16] {
         let parts: Vec<&[u8]> =
             std::iter::once(what.as_bytes()).chain(parts.iter().copied()).collect();
-        self.0.derive_key("ids").compute_mac_128(&parts)
+        self.derive_hash_key().compute_mac_128(&parts)
     }
 }
 
@@ -189,8 +221,8 @@ mod tests {
 
     /// Tries to open a row with `key`, `at_group` and `at_key`. It was sealed for the key `palice` of `users-eu-0`.
     fn check(key: u8, at_group: &str, at_key: &[u8], opens: bool) {
-        let sealed = sealed_row(&DataKey(SecretKey::new([1; 32])));
-        let found = DataKey(SecretKey::new([key; 32]))
+        let sealed = sealed_row(&DataKey::from_secret(SecretKey::new([1; 32])));
+        let found = DataKey::from_secret(SecretKey::new([key; 32]))
             .open_row(&SealContext::for_row(&group(at_group), at_key), &sealed);
         assert_eq!(found.is_ok(), opens, "{key} {at_group} {at_key:?}");
     }
@@ -206,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_row_is_the_same_on_every_replica_and_another_at_every_moment() {
-        let key = DataKey(SecretKey::new([1; 32]));
+        let key = DataKey::from_secret(SecretKey::new([1; 32]));
         assert_eq!(sealed_row(&key), sealed_row(&key));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         let at = |log_index, write_number| {
@@ -218,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_counter_that_repeats_does_not_repeat_the_nonce() {
-        let key = DataKey(SecretKey::new([1; 32]));
+        let key = DataKey::from_secret(SecretKey::new([1; 32]));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         let nonce = RowNonce { log_index: 7, write_number: 0 };
         let one = key.seal_row(nonce, &context, b"likes jazz").unwrap();
@@ -228,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_row_is_not_a_body() {
-        let key = DataKey(SecretKey::new([1; 32]));
+        let key = DataKey::from_secret(SecretKey::new([1; 32]));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         assert!(key.open_body(&context, &sealed_row(&key)).is_err());
     }

@@ -120,7 +120,7 @@ impl KeyRing for KekRing {
         let number = self.current_epoch();
         let epoch = self.require_epoch(number)?;
         let nonce = random_bytes(self.entropy.as_ref())?;
-        let sealed = seal_bytes(&epoch.wrapping_key, nonce, context, key.secret().expose_secret())?;
+        let sealed = seal_bytes(&epoch.wrapping_key, nonce, context, &key.to_bytes())?;
         Ok(WrappedKey {
             epoch: number,
             nonce: sealed.nonce,
@@ -145,9 +145,7 @@ impl KeyRing for KekRing {
             &sealed,
             "a data key",
         )?);
-        let bytes: [u8; 32] =
-            plain.as_slice().try_into().map_err(|_| SealError::Malformed { what: "a data key" })?;
-        Ok(DataKey::from_secret(SecretKey::new(bytes)))
+        DataKey::from_bytes(&plain)
     }
 }
 
@@ -172,10 +170,7 @@ mod tests {
         let data_key = DataKey::generate(&SeededBytes::next_stream()).unwrap();
         let wrapped = ring_of(&[(1, 1)]).wrap_key(&data_key, &place(b"alice")).unwrap();
         let found = match ring_of(keys).unwrap_key(&wrapped, &place(person)) {
-            Ok(key) => format!(
-                "same {}",
-                key.secret().expose_secret() == data_key.secret().expose_secret()
-            ),
+            Ok(key) => format!("same {}", key.to_bytes() == data_key.to_bytes()),
             Err(error) => error.to_string(),
         };
         assert!(found.contains(expected), "{found}");

@@ -6,13 +6,11 @@ use std::path::PathBuf;
 
 use bailiwick_base::{durable, secret};
 use bailiwick_proto::edge::{EpochKey, NodeSecrets};
-use ring::rand::SystemRandom;
 
 use super::keys::{
     PLAIN_ENDING, RECEIPT_KEY_FILE, ROW_KEY_FILE, epoch_file_name, list_epochs, read_plain_epochs,
     read_secret,
 };
-use super::secret::random_bytes;
 use super::{SealError, SecretKey, VaultTransit};
 
 /// The ending of an epoch's file that holds Vault's ciphertext.
@@ -76,9 +74,7 @@ impl KeyFolder {
     /// As [`KeyFolder::add_epoch`].
     pub async fn create_epoch(&self) -> Result<u32, SealError> {
         let epoch = self.read_epochs().await?.keys().next_back().map_or(1, |newest| newest + 1);
-        self.write_epoch(epoch, &SecretKey::new(random_bytes(&SystemRandom::new())?))
-            .await
-            .map(|()| epoch)
+        self.write_epoch(epoch, &SecretKey::generate()?).await.map(|()| epoch)
     }
 
     async fn write_epoch(&self, epoch: u32, key: &SecretKey) -> Result<(), SealError> {
@@ -124,6 +120,7 @@ impl KeyFolder {
             row_key: read(self.dir.join(ROW_KEY_FILE))?,
             receipt_key: read(self.dir.join(RECEIPT_KEY_FILE))?,
             cluster_key: read(self.cluster_key.clone())?,
+            later_receipt_keys: self.read_receipt_keys()?,
         })
     }
 
@@ -145,6 +142,6 @@ impl KeyFolder {
         for EpochKey { epoch, key } in &secrets.epochs {
             self.add_epoch(*epoch, &SecretKey::from_slice(key)?).await?;
         }
-        Ok(())
+        secrets.later_receipt_keys.iter().try_for_each(|key| self.add_receipt_key(key))
     }
 }

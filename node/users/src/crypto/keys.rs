@@ -6,7 +6,10 @@
 //! keys_dir/row.key         the domain's secret: row keys, slots, revisions
 //! keys_dir/receipt.key     Ed25519 seed of the key that signs receipts
 //! keys_dir/receipt.pub     its public key, which every node needs
-//! cluster.key              the cluster's secret: revisions of the catalog
+//! keys_dir/receipt-<n>.key a later seed, with the root's signature of its public key
+//! keys_dir/receipt-<n>.pub that public key, for those who check a receipt
+//! cluster.key              the cluster's first secret: revisions of the catalog, pages, ids of lists
+//! keys_dir/cluster-<domain>-<n>.key  a later one, which came with a receipt key of another domain
 //! ```
 
 use std::collections::BTreeMap;
@@ -46,7 +49,7 @@ pub struct DomainKeys {
 /// # Errors
 /// [`SealError::Io`], also when a key exists already. A key is never overwritten.
 pub fn create_domain_keys(dir: &Path) -> Result<[u8; 32], SealError> {
-    create_with_receipt_seed(dir, &SecretKey::new(random_bytes(&SystemRandom::new())?))
+    create_with_receipt_seed(dir, &SecretKey::generate()?)
 }
 
 /// Like [`create_domain_keys`], with the seed of a receipt key that was made elsewhere.
@@ -129,15 +132,24 @@ pub(super) fn epoch_file_name(epoch: u32, ending: &str) -> String {
 
 /// Returns the epochs that have a file with this ending.
 pub(super) fn list_epochs(dir: &Path, ending: &str) -> Result<Vec<u32>, SealError> {
-    let mut epochs = Vec::new();
+    list_numbers(dir, "epoch", ending)
+}
+
+/// Returns each number from 1 on that has a file `<stem>-<number>.<ending>`.
+pub(super) fn list_numbers(dir: &Path, stem: &str, ending: &str) -> Result<Vec<u32>, SealError> {
+    let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).map_err(SealError::io("list", dir))? {
         let name = entry.map_err(SealError::io("list", dir))?.file_name();
-        let number = name.to_str().and_then(|n| n.strip_prefix("epoch-")?.split('.').next());
-        let epoch: Option<u32> = number.and_then(|n| n.parse().ok()).filter(|e| *e > 0);
-        // Each epoch has one spelling: `epoch-01.key` is not epoch 1.
-        epochs.extend(epoch.filter(|e| name.to_str() == Some(&epoch_file_name(*e, ending))));
+        let Some(name) = name.to_str() else { continue };
+        let digits =
+            name.strip_prefix(stem).and_then(|rest| rest.strip_prefix('-')?.split('.').next());
+        let number =
+            digits.and_then(|digits| digits.parse::<u32>().ok()).filter(|number| *number > 0);
+        // Each number has one spelling: `epoch-01.key` is not epoch 1.
+        numbers.extend(number.filter(|number| name == format!("{stem}-{number}.{ending}")));
     }
-    Ok(epochs)
+    numbers.sort_unstable();
+    Ok(numbers)
 }
 
 pub(super) fn read_plain_epochs(dir: &Path) -> Result<BTreeMap<u32, SecretKey>, SealError> {

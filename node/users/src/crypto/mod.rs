@@ -12,6 +12,7 @@ mod epochs;
 mod error;
 mod key_folder;
 pub mod keys;
+mod later_keys;
 mod secret;
 mod vault;
 

@@ -28,6 +28,14 @@ impl SecretKey {
         Self(Zeroizing::new(bytes))
     }
 
+    /// Draws a key from the system's randomness.
+    ///
+    /// # Errors
+    /// [`SealError::PrimitiveFailed`] when the system has none.
+    pub fn generate() -> Result<Self, SealError> {
+        random_bytes(&SystemRandom::new()).map(Self::new)
+    }
+
     /// The bytes, for a primitive.
     #[must_use]
     pub fn expose_secret(&self) -> &[u8; 32] {

@@ -34,6 +34,12 @@ impl LogIdKey {
         id
     }
 
+    /// Returns whether this key has made the id of a decision with this encoded label.
+    #[must_use]
+    pub fn has_made(&self, id: &[u8], label: &[u8]) -> bool {
+        id.first_chunk().is_some_and(|nonce| self.derive_id(*nonce, label).ct_eq(id).into())
+    }
+
     /// Encrypts or decrypts a label.
     fn apply_stream(&self, id: &[u8], label: &[u8]) -> Vec<u8> {
         let stream = (0..=u8::MAX).flat_map(|block| self.0.compute_mac(&[b"stream", id, &[block]]));
@@ -52,7 +58,7 @@ impl LogIdKey {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (id, sealed) = bytes.split_first_chunk::<16>()?;
         let label = self.apply_stream(id, sealed);
-        let is_true = bool::from(self.derive_id(*id.first_chunk()?, &label).ct_eq(id));
+        let is_true = self.has_made(id, &label);
         Some((*id, ListLabel::decode(label.as_slice()).ok().filter(|_| is_true)?))
     }
 }

@@ -54,7 +54,7 @@ pub fn read_complaints(
     let mut found = Vec::new();
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
         for (key, value) in rows.read_rows(UsersRowKind::Complaint)? {
-            found.extend(cipher.open_row::<ComplaintRow>(&rows.key, &key, &value)?.complaint);
+            found.extend(rows.open_row::<ComplaintRow>(&key, &value)?.complaint);
         }
     }
     found.sort_by(|one, other| other.at.cmp(&one.at));

@@ -104,12 +104,13 @@ impl<'a> EventReader<'a> {
         let Some(user) = &self.rows else { return Ok(None) };
         let key = event_row_key(&user.person, &user.key, id);
         if let Some(value) = user.reader.get(&key)? {
-            return Ok(Some(UserEvent::from_row(&self.cipher.open_row(&user.key, &key, &value)?)?));
+            return Ok(Some(UserEvent::from_row(&user.open_row(&key, &value)?)?));
         }
         let Some(row) = read_buckets(user, &hash_event_id(&user.key, id), 1)?.pop() else {
             return Ok(None);
         };
-        Ok(open_bucket(self.cipher, &user.key, &row.key, &row.value)?
+        Ok(user
+            .open_with_key(|key| open_bucket(self.cipher, key, &row.key, &row.value))?
             .into_iter()
             .find(|event| event.id == *id))
     }
@@ -135,12 +136,12 @@ impl<'a> EventReader<'a> {
         let rows = user.reader.scan_prefix(&prefix, Some(&last_key), ROWS_PER_PAGE)?;
         let (buckets, mut events) = (read_buckets(user, after, BUCKETS_PER_PAGE)?, Vec::new());
         for row in &rows {
-            events.push(UserEvent::from_row(
-                &self.cipher.open_row(&user.key, &row.key, &row.value)?,
-            )?);
+            events.push(UserEvent::from_row(&user.open_row(&row.key, &row.value)?)?);
         }
         for row in &buckets {
-            events.extend(open_bucket(self.cipher, &user.key, &row.key, &row.value)?);
+            events.extend(
+                user.open_with_key(|key| open_bucket(self.cipher, key, &row.key, &row.value))?,
+            );
         }
         let last_row = rows
             .get(ROWS_PER_PAGE - 1)

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use bailiwick_core::pinned::Pinned;
-use bailiwick_proto::store::{Expire, ScanRow, UserRole};
+use bailiwick_proto::store::{Expire, KeyRenewal, ScanRow, UserRole};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::{
     EventReader, ROWS_PER_PAGE, RowReader, TrainingProfile, UserReadError, UserRows, scan_all,
 };
-use crate::crypto::UserKey;
+use crate::crypto::{EntropySource, UserKey};
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::{UsersRowKind, is_row_expired};
 use crate::{RetentionLimits, RowCipher, StoredRequestFacts};
@@ -93,6 +93,25 @@ impl ScannedUser<'_> {
     #[must_use]
     pub fn is_due(&self, limits: RetentionLimits) -> bool {
         self.rows.head.is_due(limits)
+    }
+
+    /// Draws a new data key for the user, if the present one is of an earlier epoch.
+    ///
+    /// # Errors
+    /// [`UserReadError`].
+    pub fn plan_renewal(
+        &self,
+        entropy: &dyn EntropySource,
+    ) -> Result<Option<KeyRenewal>, UserReadError> {
+        let UserRows { cipher, person, key, wrapped_key, .. } = &self.rows;
+        if wrapped_key.epoch >= cipher.current_epoch() {
+            return Ok(None);
+        }
+        Ok(Some(KeyRenewal {
+            row_key: person.as_bytes().into(),
+            former: Some(wrapped_key.clone()),
+            key: Some(cipher.wrap_data_key(person, &key.generate_successor(entropy)?)?),
+        }))
     }
 
     /// Returns whether the user is a guest whose rows are past their time.

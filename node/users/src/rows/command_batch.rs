@@ -144,13 +144,19 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         at: &[u8],
         message: &impl Message,
     ) -> Result<Sealed, ApplyError> {
+        self.seal_bytes(key, at, &message.encode_to_vec())
+    }
+
+    /// Does the same for an encoded message.
+    pub(crate) fn seal_bytes(
+        &mut self,
+        key: &DataKey,
+        at: &[u8],
+        plain: &[u8],
+    ) -> Result<Sealed, ApplyError> {
         let moment = RowNonce { log_index: self.applied_at.index, write_number: self.sealed_rows };
         self.sealed_rows += 1;
-        Ok(key.seal_row(
-            moment,
-            &SealContext::for_row(self.cipher.group(), at),
-            &message.encode_to_vec(),
-        )?)
+        Ok(key.seal_row(moment, &SealContext::for_row(self.cipher.group(), at), plain)?)
     }
 
     /// Deletes a row.

@@ -133,6 +133,11 @@ impl RowCipher {
         self.key_ring.oldest_epoch()
     }
 
+    /// Returns the epoch under which new keys are wrapped.
+    pub(crate) fn current_epoch(&self) -> u32 {
+        self.key_ring.current_epoch()
+    }
+
     /// Wraps a day's salt under the current epoch.
     pub(crate) fn wrap_salt(&self, day: u32, salt: &DataKey) -> Result<WrappedKey, SealError> {
         self.key_ring.wrap_key(salt, &self.day_context(day))

@@ -166,6 +166,11 @@ impl UsersRowKind {
         }
     }
 
+    /// Returns whether rows of this kind are a `SealedRow` under their user's data key.
+    pub(crate) fn is_sealed_for_user(self) -> bool {
+        self.is_erasable() && !matches!(self, Self::Key | Self::ItemUser)
+    }
+
     /// Returns the kind of a row by its key.
     #[must_use]
     pub fn from_key(key: &[u8]) -> Option<Self> {

@@ -20,6 +20,7 @@ use crate::crypto::SealError;
 
 mod anonymous_events;
 mod erasure;
+mod key_renewal;
 mod log_versions;
 mod orders;
 mod person;

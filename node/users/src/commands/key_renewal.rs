@@ -1,0 +1,97 @@
+//! Gives users new data keys. A thief of a node knows the former ones, and the epoch key that wrapped them.
+
+use bailiwick_proto::store::{KeyRenewal, KeyRow, Sealed, SealedRow};
+use bailiwick_raft::types::LogVersion;
+
+use super::apply::{note_refused_key, parse_user_key};
+use crate::crypto::{DataKey, SealContext, UserKey};
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::outcome::{ApplyError, CommandRefusal, skip_damaged};
+use crate::rows::row_cipher::decode_row;
+use crate::rows::schema::UsersRowKind;
+
+/// After sealing this many rows, a command leaves the other users to the next one.
+const SEALED_ROWS_MAX: usize = 1000;
+
+/// Renews the keys. Returns whether some are left for the same command again.
+pub(super) fn renew_keys(
+    batch: &mut CommandBatch<'_, '_>,
+    renewals: &[KeyRenewal],
+) -> Result<bool, ApplyError> {
+    if !renewals.is_empty() && batch.log_version() < LogVersion::NEW_KEYS {
+        return Err(CommandRefusal::malformed("new data keys need a later log version").into());
+    }
+    let (mut sealed_rows, mut is_unfinished) = (0, false);
+    for renewal in renewals {
+        let user = parse_user_key(&renewal.row_key)?;
+        let stored = batch.get_plain::<KeyRow>(&UsersRowKind::Key.user_row_key(&user));
+        match skip_damaged(stored)?.flatten() {
+            Some(row) if row.key == renewal.key => {}
+            Some(row) if row.key != renewal.former => note_refused_key(batch, &user)?,
+            None => note_refused_key(batch, &user)?,
+            Some(_) if sealed_rows >= SEALED_ROWS_MAX => is_unfinished = true,
+            Some(row) => {
+                let renewed = batch.try_part(|batch| renew_key(batch, &user, row, renewal))?;
+                sealed_rows += renewed.unwrap_or_default();
+            }
+        }
+    }
+    Ok(is_unfinished)
+}
+
+/// Returns the number of rows that it has sealed again.
+fn renew_key(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+    row: KeyRow,
+    renewal: &KeyRenewal,
+) -> Result<usize, ApplyError> {
+    let (Some(former), Some(wrapped)) = (&renewal.former, &renewal.key) else {
+        return Err(CommandRefusal::malformed("there is no key").into());
+    };
+    let at = UsersRowKind::Key.user_row_key(user);
+    let keys = KeySuccession {
+        former: batch.cipher.unwrap_data_key(user, former)?,
+        new: batch.cipher.unwrap_data_key(user, wrapped)?,
+    };
+    let head = row.head.map(|head| keys.seal_again(batch, &at, &head)).transpose()?;
+    batch.put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head })?;
+    let mut sealed_rows = 1;
+    for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_sealed_for_user()) {
+        for row in batch.stored_rows(&kind.user_row_key(user)) {
+            // A damaged row opens with no key, and must not keep the others under the former one.
+            skip_damaged(keys.rewrite_row(batch, &row.key, &row.value))?;
+            sealed_rows += 1;
+        }
+    }
+    Ok(sealed_rows)
+}
+
+struct KeySuccession {
+    former: DataKey,
+    new: DataKey,
+}
+
+impl KeySuccession {
+    fn rewrite_row(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        at: &[u8],
+        value: &[u8],
+    ) -> Result<(), ApplyError> {
+        let SealedRow { format, body } = decode_row(value)?;
+        let body = body.map(|body| self.seal_again(batch, at, &body)).transpose()?;
+        batch.put_plain(at.to_vec(), &SealedRow { format, body })
+    }
+
+    fn seal_again(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        at: &[u8],
+        sealed: &Sealed,
+    ) -> Result<Sealed, ApplyError> {
+        let plain =
+            self.former.open_row(&SealContext::for_row(batch.cipher.group(), at), sealed)?;
+        batch.seal_bytes(&self.new, at, &plain)
+    }
+}
