@@ -181,11 +181,13 @@ async fn play_scenario(
 ) -> Result<CheckResult, SimError> {
     let workload = start_cluster(cluster, observer).await?;
     let (acting, is_stopped) = (workload.clone(), AtomicBool::new(false));
-    let staff = match faults.scenario() {
+    let scenario = faults.scenario();
+    let staff = match scenario {
         Scenario::Law | Scenario::Alone => Some(SimStaff::new(cluster).await?),
         _ => None,
     };
-    let governing = OptionFuture::from(staff.as_ref().map(|staff| staff.run(&is_stopped)));
+    let governing =
+        OptionFuture::from(staff.as_ref().map(|staff| staff.run(scenario, &is_stopped)));
     // An attack must change nothing in `control`, so staff wait for its end.
     let (early_staff, late_staff) = match faults.scenario() {
         Scenario::Authority => (&[][..], &ShopTask::OF_STAFF[..]),

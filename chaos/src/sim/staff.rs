@@ -22,6 +22,7 @@ use super::SimError;
 use super::client::SimClient;
 use super::cluster::SimCluster;
 use super::node::read_clock;
+use super::scenario::Scenario;
 use super::wire::SimLinks;
 
 use super::faults::cut_off_domain;
@@ -34,6 +35,8 @@ const ATTEMPTS_MAX: usize = 900;
 const CUT_DOMAIN: &str = "in";
 /// Longer than an election and a roll-out together, and shorter than a lease on the packs.
 const CUT_DURATION: Duration = Duration::from_secs(8);
+/// The first fault of a run has begun by this time.
+const LONG_CUT_BEGUN: Duration = Duration::from_secs(2);
 
 /// Returns the key of one person. It protects nothing.
 pub(super) fn staff_key(person: u8) -> SigningKey {
@@ -85,8 +88,17 @@ impl SimStaff {
     }
 
     /// Changes the law until `is_stopped`. Returns the number of checked answers, or the first violation.
-    pub(super) async fn run(&self, is_stopped: &AtomicBool) -> Result<u64, String> {
+    pub(super) async fn run(
+        &self,
+        scenario: Scenario,
+        is_stopped: &AtomicBool,
+    ) -> Result<u64, String> {
         let (mut checked, mut round) = (0, 1);
+        if scenario == Scenario::Alone {
+            // A lease shows only if a change misses one side. So the first one is a suspension, made during the cut.
+            sleep(LONG_CUT_BEGUN).await;
+            round = 2;
+        }
         while !is_stopped.load(Ordering::Relaxed) {
             checked += self.tighten_and_loosen(round).await?;
             round += 1;
