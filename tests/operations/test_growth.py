@@ -211,7 +211,40 @@ class TroubledMoves(GrowingDomain):
         self.net.processes.pop("n4").kill()
         self.wait_until_spread(3)
 
-    def test_04_without_the_third_last_node_two_keep_every_row(self):
+    def test_04_an_erasure_waits_for_a_node_that_has_lost_its_groups_while_it_was_away(self):
+        self.add_node(6)
+        eventually(lambda: self.count_groups("n6"))
+        self.net.processes["n1"].stop()
+        self.operate("drain", "n1")
+
+        def has_given_all_away():
+            groups = json.loads(self.operate("status", "--json", code=1))["groups"]
+            held = [group for group in groups if group["group"].startswith("users")]
+            return all(member["node"] != "n1" for group in held for member in group["members"])
+
+        eventually(has_given_all_away, 180)
+        token = self.login.mint("p1")
+        receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=token)[1])
+        url = f"{EDGE}/v1/erasures/{receipt['id']}"
+        self.operate("compact", code=1)
+
+        def list_unclean():
+            members = require(url, token=token)["members"]
+            return {
+                it["node"] for it in members if any(store.get("pending") for store in it["stores"])
+            }
+
+        eventually(lambda: list_unclean() == {"n1"})
+        self.assertTrue(self.count_groups("n1") and not require(url, token=token)["done"])
+        self.net.join("n1", self.lines["n1"])
+        eventually(lambda: self.operate("compact") and require(url, token=token)["done"])
+        self.assertEqual(self.count_groups("n1"), 0)
+        self.operate("drain", "n1", "--undo")
+        self.operate("remove", "n6")
+        self.net.burn("n6")
+        self.wait_until_spread(3)
+
+    def test_05_without_the_third_last_node_two_keep_every_row(self):
         self.operate("remove", "n2")
         self.net.burn("n2")
         groups = json.loads(self.operate("status", "--json"))["groups"]
