@@ -124,18 +124,18 @@ class OperatedDomains(unittest.TestCase):
 
 class Alone(OperatedDomains):
     def suspend(self, domain, place):
-        """Starts the command, and waits until a user of the place feels it."""
+        """Starts the command. As soon as it has its answer, no list of the place has a profile."""
         token, _ = self.sign_up(domain, f"felix-{place}", place)
         staff = self.folder / "staff.token"
         staff.write_text(self.login.mint("ada", STAFF_SCOPES, HOMES[domain]))
         words = ["policy", "suspend", "profiling", "--place", place, "--reason", "a drill"]
         words += ["--router", to_edge(domain), "--token-file", staff, "--key", f"{domain}.key"]
-        began = time.monotonic()
-        command = subprocess.Popen(
-            [PROGRAM, *words, "--json"], cwd=self.folder, stdout=subprocess.PIPE
-        )
-        eventually(lambda: not any(read_variant(domain, token)[:7] == "profile" for _ in range(6)))
-        print(f"\n  a suspension held after {time.monotonic() - began:.1f} s", flush=True)
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        command = subprocess.Popen([PROGRAM, *words, "--json"], cwd=self.folder, **pipes)
+        self.assertIn(b"stored and spreading", command.stderr.readline())
+        # The router spreads these over the domain's nodes.
+        variants = {read_variant(domain, token) for _ in range(9)}
+        self.assertFalse([variant for variant in variants if variant.startswith("profile")])
         return command
 
     def stand_alone(self, domain, place):

@@ -35,6 +35,9 @@ class Upgrade(unittest.TestCase):
         start_dev(self.folder / "dev.log", *flags, launch=[RELEASED]).stop()
         self.files = {file.parent.name: file for file in sorted(self.state.glob("*/*/node.toml"))}
         self.nodes = list(self.files)
+        # `dev` finalizes each upgrade by itself, and an operator's cluster does not.
+        for file in self.files.values():
+            file.write_text(file.read_text().replace("finalize_upgrades = true", ""))
         self.files |= {file.parent.name: file for file in self.state.glob("*/*/router.toml")}
         for name in self.files:
             self.start(name, RELEASED)

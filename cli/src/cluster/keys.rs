@@ -80,7 +80,7 @@ impl OperatorSession {
                 folder.dir.display()
             )));
         }
-        // A command that was cut off goes on with its key, unless a node that may have it was revoked since.
+        // A command that was cut off resumes with its key, unless a node that may have it was revoked since.
         let is_unspoiled = survey.report.revocations.iter().all(|it| it.at_ms < newest.made_ms);
         if newest.number > in_use && is_unspoiled {
             return Ok(newest.number);
