@@ -216,7 +216,7 @@ impl SimCluster {
             .chain(ROUTERS)
             .map(|(n, d, _)| Ok((parse_node_name(n)?, d.to_owned())));
         let places: Result<BTreeMap<_, _>, SimError> = places.collect();
-        let leak_detector = Arc::new(LeakDetector::new(places?));
+        let leak_detector = Arc::new(LeakDetector::new(places?, root));
         let net = SimNetwork::new(seed, LinkFaults::default());
         let detector = Arc::clone(&leak_detector);
         net.set_frame_tap(Box::new(move |from, to, bytes| {

@@ -1,6 +1,7 @@
 //! The tap that sees every byte on every link. It looks for personal data that left home.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use bailiwick_core::ids::NodeName;
 use data_encoding::HEXLOWER;
@@ -27,18 +28,19 @@ struct TrafficRecord {
 }
 
 /// The tap on all links and disks.
-#[derive(Default)]
 pub struct LeakDetector {
     /// The domain of each process.
     domains: BTreeMap<NodeName, String>,
+    /// The run's folder. Its name is random, and the errors of a disk carry it to peers.
+    root: Vec<u8>,
     seen: Mutex<TrafficRecord>,
 }
 
 impl LeakDetector {
     /// Creates a tap that knows the domain of each process.
     #[must_use]
-    pub fn new(domains: BTreeMap<NodeName, String>) -> Self {
-        Self { domains, seen: Mutex::default() }
+    pub fn new(domains: BTreeMap<NodeName, String>, root: &Path) -> Self {
+        Self { domains, root: root.as_os_str().as_encoded_bytes().into(), seen: Mutex::default() }
     }
 
     /// Looks for `key` from now on. It stands for a user whose home is the domain `home`.
@@ -54,8 +56,14 @@ impl LeakDetector {
         record.frames += 1;
         record.bytes += bytes.len() as u64;
         let digest = Sha256::new().chain_update(record.digest.to_be_bytes());
-        let digest = digest.chain_update(from.as_str()).chain_update(to.as_str());
-        let digest = digest.chain_update(bytes).finalize();
+        let mut digest = digest.chain_update(from.as_str()).chain_update(to.as_str());
+        let mut rest = bytes;
+        while let Some(at) = memmem::find(rest, &self.root) {
+            let (before, found) = rest.split_at(at);
+            digest.update(before);
+            rest = found.split_at(self.root.len()).1;
+        }
+        let digest = digest.chain_update(rest).finalize();
         record.digest = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
         let link = format!("on the link from {from} to {to}");
         if at(from) == at(to) {
@@ -126,7 +134,10 @@ mod tests {
     fn a_key_abroad_is_found_and_one_that_was_never_seen_at_home_is_told() {
         let name = |text: &str| text.parse::<NodeName>().unwrap();
         let places = [("eu-1", "eu"), ("eu-2", "eu"), ("us-1", "us")];
-        let tap = LeakDetector::new(places.map(|(n, d)| (name(n), d.to_owned())).into());
+        let tap = LeakDetector::new(
+            places.map(|(n, d)| (name(n), d.to_owned())).into(),
+            Path::new("/run"),
+        );
         tap.watch_key(&[7; 32], "eu");
         tap.inspect_traffic(&name("eu-1"), &name("eu-2"), b"nothing");
         assert_eq!(tap.unseen_keys_and_leaks().0.len(), 1);
