@@ -16,7 +16,7 @@ pub enum VectorPrecision {
 pub struct IndexOptions {
     /// The greatest number of links of a node in the frozen graph. Twenty-one fill a cache line.
     pub links_max: usize,
-    /// Candidates that `hnsw_rs` keeps while it inserts a node.
+    /// Candidates among which a node's first links are chosen, by `hnsw_rs` or while the graph grows.
     pub ef_construction: usize,
     /// Candidates among which a node's final links are chosen.
     pub ef_refine: usize,

@@ -84,7 +84,8 @@ impl VectorSpace {
 
     /// Returns the exact score of two vectors of this space. For the cosine, neither may be longer than 1.
     #[must_use]
-    pub fn score(&self, a: &[f32], b: &[f32]) -> f32 {
+    #[inline]
+    pub fn score_pair(&self, a: &[f32], b: &[f32]) -> f32 {
         match self.metric {
             Metric::Cosine => dispatch::dot(a, b).clamp(-1.0, 1.0),
             Metric::InnerProduct => dispatch::dot(a, b),
@@ -100,7 +101,11 @@ impl std::fmt::Display for VectorSpace {
 }
 
 fn check_values(vector: &[f32]) -> Result<(), AnnError> {
-    let bad = |v: &f32| !v.is_finite() || v.abs() > VALUE_MAX;
+    let bad = |v: &f32| v.abs().to_bits() > VALUE_MAX.to_bits();
+    // Without an early end, all values are checked at once.
+    if !vector.iter().fold(false, |has_bad, v| has_bad | bad(v)) {
+        return Ok(());
+    }
     match vector.iter().enumerate().find(|(_, v)| bad(v)) {
         Some((at, &value)) => Err(AnnError::Value { at, value, max: VALUE_MAX }),
         None => Ok(()),

@@ -143,7 +143,7 @@ fn ground_truth(
         let candidates =
             base.iter().zip(0u32..).filter(|(_, r)| rows.is_none_or(|set| set.contains(*r)));
         let mut scored: Vec<(f32, RowId)> =
-            candidates.map(|(v, row)| (space.score(query, v), row)).collect();
+            candidates.map(|(v, row)| (space.score_pair(query, v), row)).collect();
         let order = |a: &(f32, RowId), b: &(f32, RowId)| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1));
         if scored.len() > K {
             scored.select_nth_unstable_by(K, order);

@@ -19,7 +19,7 @@ use crate::graph::candidates::NODES_MAX;
 use crate::graph::dedup::group_equal_rows;
 use crate::graph::early_stop::DistanceProfile;
 use crate::graph::links::NeighborGraph;
-use crate::graph::prune::{measure_links, prune_links};
+use crate::graph::prune::prune_links;
 use crate::graph::reorder::{breadth_first_order, renumber_links};
 use crate::graph::{build, inner_product};
 use crate::memory::huge_pages::HugePageBuf;
@@ -209,7 +209,7 @@ impl FrozenIndex {
             if links.iter().all(|l| new(l).is_some()) {
                 return list;
             }
-            prune_links(vectors, node, measure_links(vectors, node, &list).collect(), links_max)
+            prune_links(vectors, node, &list, links_max)
         };
         let pairs: Vec<(u32, u32)> = kept.iter().copied().zip(0u32..).collect();
         pairs.par_iter().map(own).collect()

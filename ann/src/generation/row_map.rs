@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::error::AnnError;
 use crate::memory::huge_pages::HugePageBuf;
 use crate::memory::table::AlignedTable;
+use crate::quantized::score::prefetch_line;
 use crate::space::{ROW_LIMIT, RowId};
 
 const NONE: u32 = u32::MAX;
@@ -138,6 +139,12 @@ impl RowMap {
         let Some(first) = &self.first_slots else { return node..node + 1 };
         let bound = |at: usize| first.get(at).copied().unwrap_or_default();
         bound(node as usize)..bound(node as usize + 1)
+    }
+
+    /// Prefetches the row of a node. If nodes have several rows, that is only a guess.
+    #[inline]
+    pub(crate) fn prefetch_row(&self, node: u32) {
+        prefetch_line(&self.rows, node as usize);
     }
 
     #[inline]

@@ -250,7 +250,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let mut best: Vec<(f32, u32)> = Vec::new();
         let (mut compared, mut buffer) = (0, Vec::new());
         let whole = self.visit_candidates(|node| {
-            let score = params.space.score(params.query, frozen.node_vector(node, &mut buffer));
+            let score =
+                params.space.score_pair(params.query, frozen.node_vector(node, &mut buffer));
             let slots = frozen.row_map.slots_of_node(node).filter(|&slot| accepts(slot));
             best.extend(slots.take(params.k).map(|slot| (score, slot)));
             if best.len() > 2 * params.k + 1024 {
@@ -382,17 +383,25 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         accepts: &impl Fn(u32) -> bool,
     ) -> (Vec<(f32, u32)>, usize) {
         let (frozen, params) = (self.frozen, self.params);
-        let lives = |node: &u32| frozen.row_map.slots_of_node(*node).any(accepts);
-        let nodes =
-            || scratch.candidates.iter_passing().map(|(_, node)| node).filter(lives).take(count);
-        nodes().for_each(|node| frozen.prefetch_vector(node));
         let mut best = Vec::with_capacity(count);
+        for (_, node) in scratch.candidates.iter_passing().take(count) {
+            frozen.prefetch_vector(node);
+            frozen.row_map.prefetch_row(node);
+        }
         let (mut scored, mut buffer) = (0, Vec::new());
-        for node in nodes() {
-            scored += 1;
-            let score = params.space.score(query, frozen.node_vector(node, &mut buffer));
-            let slots = frozen.row_map.slots_of_node(node).filter(|&slot| accepts(slot));
-            best.extend(slots.take(params.k).map(|slot| (score, slot)));
+        for (_, node) in scratch.candidates.iter_passing() {
+            let (before, mut score) = (best.len(), None);
+            for slot in frozen.row_map.slots_of_node(node) {
+                if best.len() - before < params.k && accepts(slot) {
+                    let compute =
+                        || params.space.score_pair(query, frozen.node_vector(node, &mut buffer));
+                    best.push((*score.get_or_insert_with(compute), slot));
+                }
+            }
+            scored += usize::from(score.is_some());
+            if scored == count {
+                break;
+            }
         }
         keep_best(&mut best, params.k);
         (best, scored)

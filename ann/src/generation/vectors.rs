@@ -12,8 +12,6 @@ use crate::quantized::{QuantizedVectors, Quantizer};
 
 /// Steps that a residual divides the unit of a code into.
 const RESIDUAL_STEPS: f32 = 15.0;
-/// Values in a cache line.
-const PER_LINE: usize = 16;
 
 /// The vectors of a generation.
 #[derive(Debug)]
@@ -92,9 +90,7 @@ impl VectorStorage {
     pub(crate) fn prefetch(&self, node: u32, width: usize) {
         let node = node as usize;
         match self {
-            Self::Exact(values) => {
-                (0..width).step_by(PER_LINE).for_each(|at| prefetch_line(values, node * width + at))
-            }
+            Self::Exact(values) => MatrixView::new(width, values).prefetch_row(node),
             Self::Residuals(bytes) => prefetch_line(bytes, node * width.div_ceil(2)),
         }
     }

@@ -15,15 +15,26 @@ use crate::quantized::{
 
 /// Nodes whose codes are all compared to find a start. They take the place of HNSW's upper layers.
 const ENTRY_POINTS: usize = 256;
-/// The number of the best of these, from which the search starts.
-const BEST_ENTRY_POINTS: usize = 4;
-/// Entry points compared at a time. After each chunk, the threshold rises to the worst of the best ones.
-const ENTRY_POINT_CHUNK: usize = 64;
-/// Candidates expanded at a time. With several, the links of one arrive while the search works on another.
-const EXPANSION_BATCH: usize = 1;
+/// The positions of their codes.
+static ENTRY_INDICES: [u32; ENTRY_POINTS] = count_up();
+/// The number of these from which the search starts.
+const BEST_ENTRY_POINTS: usize = 8;
+/// Candidates expanded at a time. Each round has a chain of waits and wrong predictions, which they share. More than two
+/// expand too many nodes in vain.
+const EXPANSION_BATCH: usize = 2;
 /// Steps between two updates of the threshold while some candidates fail the filter. Finding the `k`-th candidate
 /// that passes then takes a while.
 const THRESHOLD_UPDATE_INTERVAL: usize = 4;
+
+#[expect(clippy::indexing_slicing, reason = "the compiler runs it")]
+const fn count_up() -> [u32; ENTRY_POINTS] {
+    let (mut numbers, mut number) = ([0; ENTRY_POINTS], 0);
+    while (number as usize) < ENTRY_POINTS {
+        numbers[number as usize] = number;
+        number += 1;
+    }
+    numbers
+}
 
 /// A graph with the codes of its nodes.
 #[derive(Debug)]
@@ -220,7 +231,7 @@ impl QuantizedGraph {
     }
 
     /// Compares some nodes and puts the good ones into the candidate list. Prefetches the codes of `wanted`, which
-    /// are compared next. Also prefetches the links of the nodes that are expanded next.
+    /// are compared next. Also prefetches the links of the new candidates.
     #[inline(always)]
     pub(crate) fn score_nodes(
         &self,
@@ -238,14 +249,11 @@ impl QuantizedGraph {
         {
             candidates.raise_floor(floor);
         }
-        candidates.next_unexpanded(EXPANSION_BATCH).for_each(|node| self.adjacency.prefetch(node));
         score_above(&self.codes, query, now, candidates.threshold(), scored_ids, wanted);
         for (score, node) in scored_ids.iter() {
             let passes = params.filter_mode == FilterMode::TwoHop || passes(node);
-            let at = candidates.push(score, node, passes);
-            if at.is_some_and(|at| at < candidates.cursor() + EXPANSION_BATCH) {
-                self.adjacency.prefetch(node);
-            }
+            self.adjacency.prefetch(node);
+            candidates.push(score, node, passes);
         }
     }
 
@@ -263,17 +271,11 @@ impl QuantizedGraph {
         visited_nodes.reset(self.adjacency.node_count());
         two_hop_nodes.clear();
         visited_nodes.reserve(self.entry_points.len() + params.extra_entry_points.len());
-        let all: [u32; ENTRY_POINTS] =
-            std::array::from_fn(|at| u32::try_from(at).unwrap_or_default());
-        let indices = all.get(..self.entry_points.len()).unwrap_or(&all);
-        let mut best = [(i32::MIN, 0); BEST_ENTRY_POINTS];
-        for some in indices.chunks(ENTRY_POINT_CHUNK) {
-            let [.., (threshold, _)] = best;
-            score_above(&self.entry_codes, query, some, threshold, scored_ids, &[]);
-            scored_ids.iter().for_each(|found| insert_best(&mut best, found));
-        }
-        for (score, index) in best.into_iter().take(self.entry_points.len()) {
-            let node = self.entry_points.get(index as usize).copied().unwrap_or_default();
+        let indices = ENTRY_INDICES.get(..self.entry_points.len()).unwrap_or(&ENTRY_INDICES);
+        score_above(&self.entry_codes, query, indices, i32::MIN, scored_ids, &[]);
+        for (score, index) in find_best_of_lanes(scored_ids.scores()).take(indices.len()) {
+            let node = self.entry_points.get(index).copied().unwrap_or_default();
+            self.adjacency.prefetch(node);
             if visited_nodes.insert(node) {
                 candidates.push(score, node, passes(node));
             }
@@ -354,14 +356,23 @@ impl QuantizedGraph {
     }
 }
 
-/// Inserts an entry point into the sorted list of the best. The last one drops out.
+/// Returns the best score at the positions 0, 8, 16 and so on, then at 1, 9, 17, each with its position. That takes no
+/// branch, and the best of all is among them.
 #[inline(always)]
-fn insert_best(best: &mut [(i32, u32); BEST_ENTRY_POINTS], found: (i32, u32)) {
-    let at = best.partition_point(|&(score, _)| score >= found.0);
-    if let Some(tail) = best.get_mut(at..).filter(|tail| !tail.is_empty()) {
-        tail.rotate_right(1);
-        tail.iter_mut().take(1).for_each(|slot| *slot = found);
+fn find_best_of_lanes(scores: &[i32]) -> impl Iterator<Item = (i32, usize)> {
+    let (mut best, mut rounds) = ([i32::MIN; BEST_ENTRY_POINTS], [0_u32; BEST_ENTRY_POINTS]);
+    let (whole, rest) = scores.as_chunks::<BEST_ENTRY_POINTS>();
+    let mut last = best;
+    last.iter_mut().zip(rest).for_each(|(slot, score)| *slot = *score);
+    for (round, scores) in (0..).zip(whole.iter().chain([&last])) {
+        for ((best, best_round), &score) in best.iter_mut().zip(&mut rounds).zip(scores) {
+            *best_round = if score > *best { round } else { *best_round };
+            *best = score.max(*best);
+        }
     }
+    let positions =
+        (0..).zip(rounds).map(|(lane, round)| round as usize * BEST_ENTRY_POINTS + lane);
+    best.into_iter().zip(positions)
 }
 
 #[cfg(test)]

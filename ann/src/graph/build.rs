@@ -1,6 +1,6 @@
 //! The graph builder. New nodes find their neighbours by a search in the graph that exists already.
 //!
-//! `hnsw_rs` links the first few thousand nodes. Our own beam search adds the rest, in rounds that double the graph.
+//! `hnsw_rs` links the first thousand nodes. Our own beam search adds the rest, in rounds that double the graph.
 //! Each round freezes the graph, searches it, prunes the links that it found, and adds reverse links. A last round
 //! links all nodes once more, since the early nodes have not met the late ones.
 //!
@@ -14,15 +14,16 @@ use rayon::prelude::*;
 use crate::error::AnnError;
 use crate::graph::beam::{BeamParams, FilterMode, QuantizedGraph, SearchScratch};
 use crate::graph::candidates::CandidateList;
-use crate::graph::prune::{LinkCandidate, measure_links, prune_links};
+use crate::graph::prune::prune_links;
+use crate::graph::reorder::depth_first_order;
 use crate::graph::{connectivity, hnsw};
 use crate::memory::matrix::MatrixView;
 use crate::options::IndexOptions;
 use crate::quantized::score::{ScoredIds, score_above};
 use crate::quantized::{QuantizedQuery, QuantizedVectors, ScoreOrder};
 
-/// The greatest number of nodes that `hnsw_rs` links.
-const HNSW_NODES_MAX: usize = 8192;
+/// The greatest number of nodes that `hnsw_rs` links. It takes longer for a node than our own search, on one thread.
+const HNSW_NODES_MAX: usize = 1024;
 /// New nodes that a merge links in one round. They are all compared with each other.
 const MERGE_BATCH_NODES: usize = 8192;
 /// The number of nearest nodes of its own round that a new node considers.
@@ -74,11 +75,14 @@ impl GraphBuilder<'_> {
             if old_count > 0 {
                 self.link_within_batch(&graph, from..to)?;
             }
-            self.link_nodes(&graph, from..to);
+            // The last round makes up for a narrow search. A merge has none.
+            let ef =
+                if old_count == 0 { self.options.ef_construction } else { self.options.ef_refine };
+            self.link_nodes(&graph, &list_ids(from..to), ef);
         }
         if old_count == 0 {
             let graph = self.build_graph(all)?;
-            self.link_nodes(&graph, 0..all);
+            self.link_nodes(&graph, &depth_first_order(&self.lists), self.options.ef_refine);
         }
         connectivity::connect_unreachable(
             self.rows,
@@ -113,7 +117,7 @@ impl GraphBuilder<'_> {
             candidates.reset(BATCH_NEIGHBORS);
             for some in ids.chunks(256) {
                 score_above(&codes, &query, some, candidates.threshold(), scored_ids, &[]);
-                scored_ids.iter().for_each(|(score, id)| _ = candidates.push(score, id, true));
+                scored_ids.iter().for_each(|(score, id)| candidates.push(score, id, true));
             }
             candidates
                 .iter_passing()
@@ -131,41 +135,28 @@ impl GraphBuilder<'_> {
 
     /// Links `nodes` in both directions: to the nodes that a search of `graph` finds, and to those of their present
     /// links.
-    fn link_nodes(&mut self, graph: &QuantizedGraph, nodes: Range<usize>) {
-        let this = &*self;
-        let found: Vec<Vec<u32>> = nodes
-            .clone()
-            .into_par_iter()
-            .map_init(SearchScratch::default, |scratch, node| {
-                this.choose_links(graph, node, scratch)
-            })
-            .collect();
-        for (list, found) in self.lists.iter_mut().skip(nodes.start).zip(found) {
-            *list = found;
+    fn link_nodes(&mut self, graph: &QuantizedGraph, nodes: &[u32], ef: usize) {
+        let choose = |scratch: &mut SearchScratch, &node: &u32| {
+            let query = graph.quantizer.encode_query(self.rows.row(node as usize));
+            let mut near = find_nearby(graph, &query, ef, scratch);
+            near.extend(self.lists.get(node as usize).into_iter().flatten());
+            prune_links(self.rows, node, &near, self.options.links_max)
+        };
+        let found: Vec<Vec<u32>> =
+            nodes.par_iter().map_init(SearchScratch::default, choose).collect();
+        for (&node, found) in nodes.iter().zip(found) {
+            if let Some(list) = self.lists.get_mut(node as usize) {
+                *list = found;
+            }
         }
         self.add_reverse_links(nodes);
     }
 
-    fn choose_links(
-        &self,
-        graph: &QuantizedGraph,
-        node: usize,
-        scratch: &mut SearchScratch,
-    ) -> Vec<u32> {
-        let own = self.rows.row(node);
-        let query = graph.quantizer.encode_query(own);
-        let id = u32::try_from(node).unwrap_or(u32::MAX);
-        let mut near = find_nearby(graph, &query, self.options.ef_refine, scratch);
-        near.extend(self.lists.get(node).into_iter().flatten());
-        let near: Vec<LinkCandidate> = measure_links(self.rows, id, &near).collect();
-        prune_links(self.rows, id, near, self.options.links_max)
-    }
-
     /// Offers reverse links to the nodes that `nodes` link to. Each keeps the best of its links.
-    fn add_reverse_links(&mut self, nodes: Range<usize>) {
+    fn add_reverse_links(&mut self, nodes: &[u32]) {
         let mut incoming: Vec<Vec<u32>> = vec![Vec::new(); self.lists.len()];
-        for (list, node) in self.lists.iter().zip(0u32..).skip(nodes.start).take(nodes.len()) {
-            for &link in list {
+        for &node in nodes {
+            for &link in self.lists.get(node as usize).into_iter().flatten() {
                 let into = incoming.get_mut(link as usize).filter(|i| i.len() < INCOMING_MAX);
                 into.into_iter().for_each(|into| into.push(node));
             }
@@ -178,10 +169,14 @@ impl GraphBuilder<'_> {
             list.dedup();
             if list.len() > links_max {
                 let id = u32::try_from(node).unwrap_or(u32::MAX);
-                *list = prune_links(rows, id, measure_links(rows, id, list).collect(), links_max);
+                *list = prune_links(rows, id, list, links_max);
             }
         });
     }
+}
+
+fn list_ids(nodes: Range<usize>) -> Vec<u32> {
+    (0..).take(nodes.end).skip(nodes.start).collect()
 }
 
 /// The nodes that a search of `graph` finds near the query, best first.

@@ -45,23 +45,6 @@ fn key_score(key: u64) -> i32 {
     i32::MAX.wrapping_sub(worse.cast_signed())
 }
 
-/// The number of sorted keys below `key`. It halves long lists. It counts through short ones, which takes eight
-/// comparisons at a time and no branch.
-#[inline(always)]
-fn insertion_index(keys: &[u64], key: u64) -> usize {
-    const COUNTED: usize = 64;
-    let (mut rest, mut before) = (keys, 0);
-    while rest.len() > COUNTED {
-        let (low, high) = rest.split_at(rest.len() / 2);
-        if low.last().is_some_and(|&last| last < key) {
-            (rest, before) = (high, before + low.len());
-        } else {
-            rest = low;
-        }
-    }
-    before + rest.iter().map(|&k| usize::from(k < key)).sum::<usize>()
-}
-
 impl CandidateList {
     /// Empties the list, which then holds up to `ef` passing candidates.
     pub(crate) fn reset(&mut self, ef: usize) {
@@ -103,19 +86,18 @@ impl CandidateList {
         self.iter_passing().nth(at).map(|(score, _)| score)
     }
 
-    /// Adds a candidate, and drops those that no longer count. Returns its position, or `None` if it does not count.
+    /// Adds a candidate, and drops those that no longer count.
     #[inline(always)]
-    pub(crate) fn push(&mut self, score: i32, node: u32, passes: bool) -> Option<usize> {
+    pub(crate) fn push(&mut self, score: i32, node: u32, passes: bool) {
         if self.passing_len >= self.ef && score <= self.threshold {
-            return None;
+            return;
         }
         let key = pack_key(score, node, passes);
-        let at = insertion_index(&self.keys, key);
+        let at = self.keys.partition_point(|other| *other < key);
         self.keys.insert(at, key);
         self.cursor = self.cursor.min(at);
         self.passing_len += usize::from(passes);
         self.trim();
-        Some(at)
     }
 
     #[inline(always)]
@@ -154,13 +136,6 @@ impl CandidateList {
     #[inline(always)]
     pub(crate) fn cursor(&self) -> usize {
         self.cursor
-    }
-
-    /// The candidates that are expanded next, unless better ones arrive.
-    #[inline(always)]
-    pub(crate) fn next_unexpanded(&self, count: usize) -> impl Iterator<Item = u32> {
-        let ahead = self.keys.iter().skip(self.cursor).filter(|k| *k & EXPANDED == 0);
-        ahead.take(count).map(|&k| key_node(k))
     }
 
     /// The passing candidates, best first, with the scores of their codes.

@@ -120,8 +120,8 @@ impl NeighborGraph {
     /// Prefetches a node's links.
     #[inline(always)]
     pub(crate) fn prefetch(&self, node: u32) {
-        for line in (0..self.stride).step_by(LINE) {
-            prefetch_line(&self.bytes, node as usize * self.stride + line);
+        for line in 0..self.stride / LINE {
+            prefetch_line(&self.bytes, node as usize * self.stride + line * LINE);
         }
     }
 }
@@ -146,13 +146,19 @@ impl Neighbors<'_> {
         self.lines.len() * if self.narrow { NARROW } else { WIDE }
     }
 
-    /// Calls `visit` with each link. The loop over a line has a fixed length, so that the compiler unrolls it.
+    /// Calls `visit` with each link.
     #[inline(always)]
     pub(crate) fn for_each(self, mut visit: impl FnMut(u32)) {
         for line in self.lines {
             if self.narrow {
-                // This reads one byte more than a link has. The last link ends a byte before its line.
-                line.windows(4).step_by(3).for_each(|four| visit(read_u32(four) & 0x00FF_FFFF));
+                // This reads one byte more than a link has. The last link ends a byte before its line. The compiler
+                // would not unroll a loop this long, and its end would cost a wrong prediction.
+                macro_rules! visit_links {
+                    ($($link:literal)*) => {
+                        $(visit(read_u32(line.split_at(3 * $link).1) & 0x00FF_FFFF);)*
+                    };
+                }
+                visit_links!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20);
             } else {
                 line.as_chunks().0.iter().for_each(|&four| visit(u32::from_le_bytes(four)));
             }

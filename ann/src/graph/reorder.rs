@@ -17,6 +17,27 @@ pub(crate) fn breadth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
     order
 }
 
+/// The nodes in an order in which most follow a near neighbour. Searches in that order find their codes in the cache.
+pub(crate) fn depth_first_order(lists: &[Vec<u32>]) -> Vec<u32> {
+    let (mut order, mut placed) = (Vec::with_capacity(lists.len()), vec![false; lists.len()]);
+    let mut path = Vec::new();
+    for start in (0u32..).take(lists.len()) {
+        path.push(start);
+        append_unplaced(start, &mut placed, &mut order);
+        while let Some(&node) = path.last() {
+            let mut links = lists.get(node as usize).into_iter().flatten().copied();
+            match links.find(|&link| placed.get(link as usize) == Some(&false)) {
+                Some(next) => {
+                    path.push(next);
+                    append_unplaced(next, &mut placed, &mut order);
+                }
+                None => _ = path.pop(),
+            }
+        }
+    }
+    order
+}
+
 fn append_unplaced(node: u32, placed: &mut [bool], order: &mut Vec<u32>) {
     if placed.get_mut(node as usize).is_some_and(|p| !std::mem::replace(p, true)) {
         order.push(node);
@@ -45,6 +66,10 @@ mod tests {
         let lists = vec![vec![3], vec![0], vec![1], vec![2, 9]];
         let order = breadth_first_order(&lists);
         assert_eq!(order, [0, 3, 2, 1]);
+        assert_eq!(
+            depth_first_order(&[vec![2, 1], vec![], vec![3], vec![0, 9], vec![]]),
+            [0, 2, 3, 1, 4]
+        );
         assert_eq!(renumber_links(&lists, &order), [vec![1], vec![2], vec![3], vec![0]]);
     }
 }

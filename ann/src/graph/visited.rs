@@ -59,7 +59,10 @@ impl VisitedSet {
     #[inline(always)]
     pub(crate) fn insert_all(&mut self, links: Neighbors<'_>) {
         let mut writer = self.writer(links.len());
-        links.for_each(|link| writer.insert(link));
+        links.for_each(
+            #[inline(always)]
+            |link| writer.insert(link),
+        );
         self.len = writer.len;
     }
 

@@ -452,7 +452,7 @@ impl<'a> SegmentScan<'a> {
     fn finish(self) -> Vec<(f32, RowId)> {
         let kth_score_min = self.kth_score_min();
         let open = self.candidates.iter().filter(|(most, ..)| *most >= kth_score_min);
-        open.map(|&(_, row, vector)| (self.space.score(self.query, vector), row)).collect()
+        open.map(|&(_, row, vector)| (self.space.score_pair(self.query, vector), row)).collect()
     }
 }
 

@@ -1,5 +1,10 @@
 //! A matrix: vectors of one length, one after the other in memory.
 
+use crate::quantized::score::prefetch_line;
+
+/// Values in a cache line.
+const LINE_VALUES: usize = 16;
+
 /// Rows of `width` values.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Matrix {
@@ -36,6 +41,14 @@ impl<'a> MatrixView<'a> {
     #[inline]
     pub(crate) fn row(self, at: usize) -> &'a [f32] {
         self.values.get(at * self.width..(at + 1) * self.width).unwrap_or_default()
+    }
+
+    /// Prefetches a row.
+    #[inline(always)]
+    pub(crate) fn prefetch_row(self, at: usize) {
+        for line in 0..self.width.div_ceil(LINE_VALUES) {
+            prefetch_line(self.values, at * self.width + line * LINE_VALUES);
+        }
     }
 
     pub(crate) fn iter(self) -> std::slice::ChunksExact<'a, f32> {

@@ -205,7 +205,10 @@ impl Quantizer {
     #[inline(always)]
     pub(crate) fn encode_query(&self, query: &[f32]) -> QuantizedQuery {
         let weight = self.norm_correction.as_ref().map_or(0.0, |correction| correction.weight);
-        let reach = query.iter().fold(weight, |reach, v| reach.max(v.abs()));
+        // Sizes have the order of their bits, and whole numbers are compared many at once.
+        let reach = f32::from_bits(
+            query.iter().map(|v| v.abs().to_bits()).fold(weight.to_bits(), u32::max),
+        );
         let scale = if reach > 0.0 { CODE_MAX / reach } else { 0.0 };
         let parts = self.norm_correction.as_ref().map_or(0, |correction| correction.parts);
         let mut bytes = vec![0; self.cache_lines() * LINE];
@@ -222,7 +225,7 @@ impl Quantizer {
     /// longest vector in the query's direction.
     #[inline(always)]
     fn ideal_score(&self, query: &[f32], scale: f32, bytes: &[i8]) -> i32 {
-        let square = query.iter().map(|v| v * v).sum::<f32>();
+        let square = dispatch::dot(query, query);
         let best = match &self.norm_correction {
             Some(correction) => (square + correction.middle) / 2.0,
             None => square.sqrt() * self.norm_max,
@@ -261,15 +264,20 @@ fn quantile(mut values: Vec<f32>, share: f64) -> f32 {
     *values.select_nth_unstable_by(at, f32::total_cmp).1
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to 1..=255")]
+/// Rounds to the nearest byte, ties to even. A sum with this number has the rounded value in its lowest bits. Unlike a
+/// cast, that works on many values at once.
+const ROUNDER: f32 = (3 << 22) as f32;
+
+#[inline(always)]
 fn quantize_unsigned(value: f32) -> u8 {
-    (value.round_ties_even().clamp(-CODE_MAX, CODE_MAX) + BIAS) as u8
+    let [lowest, ..] = (value.clamp(-CODE_MAX, CODE_MAX) + (ROUNDER + BIAS)).to_le_bytes();
+    lowest
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "clamped to -127..=127")]
 #[inline(always)]
 fn quantize_signed(value: f32) -> i8 {
-    value.round_ties_even().clamp(-CODE_MAX, CODE_MAX) as i8
+    let [lowest, ..] = (value.clamp(-CODE_MAX, CODE_MAX) + ROUNDER).to_le_bytes();
+    lowest.cast_signed()
 }
 
 /// A table of codes of equal size.

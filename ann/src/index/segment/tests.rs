@@ -14,7 +14,7 @@ fn check(metric: Metric, vectors: &[Vec<f32>], query: &[f32], k: usize) {
     let best = |least| segment.search(&space, &query, (k, least), 0, |row, _| even(row));
     let mut found = best(f32::NEG_INFINITY);
     let mut exact: Vec<(f32, RowId)> =
-        segment.live_entries(0, 0).map(|e| (space.score(&query, e.vector), e.row)).collect();
+        segment.live_entries(0, 0).map(|e| (space.score_pair(&query, e.vector), e.row)).collect();
     exact.retain(|(_, row)| even(*row));
     for list in [&mut found, &mut exact] {
         list.sort_by(|a, b| b.0.total_cmp(&a.0));

@@ -195,7 +195,7 @@ impl RowScores for VectorScores<'_> {
         let VectorQuery { mean, direction, mean_products: [with_direction, squared], .. } =
             self.query;
         let [by_mean, by_direction] =
-            [mean, direction].map(|other| self.space.score(vector, other));
+            [mean, direction].map(|other| self.space.score_pair(vector, other));
         let length = (1.0 - 2.0 * by_mean + squared).max(f32::EPSILON).sqrt();
         ((by_direction - with_direction) / length).min(1.0)
     }
@@ -206,9 +206,9 @@ impl RowScores for VectorScores<'_> {
         let vectors = self.seed_vectors.get_or_init(|| {
             seeds.iter().map(|(by, ..)| catalog.vector(*by).unwrap_or_default()).collect()
         });
-        let offset = squared - self.space.score(target, mean);
+        let offset = squared - self.space.score_pair(target, mean);
         let share = |(&(by, weight, with_mean), vector): (&(RowId, f32, f32), &&[f32])| {
-            let share = weight * (self.space.score(vector, target) - with_mean + offset);
+            let share = weight * (self.space.score_pair(vector, target) - with_mean + offset);
             (share > 0.0).then_some((by, share))
         };
         let shares = seeds.iter().zip(vectors).filter_map(share);
