@@ -109,20 +109,27 @@ pub fn spread_groups(count: u16, nodes: &[NodeLocation]) -> Vec<Vec<&NodeLocatio
     pairs.sort_by_cached_key(|(group, node)| rank_node((*group).into(), node));
     let mut holders: Vec<Vec<&NodeLocation>> = vec![Vec::new(); count.into()];
     let mut held: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
-    let mut share = (copies * usize::from(count)).div_ceil(nodes.len().max(1));
+    let (per_region, mut surplus) = (copies.div_ceil(regions.max(1)), 0);
+    let share_of = |node: &NodeLocation| {
+        let in_region = nodes.iter().filter(|other| other.region == node.region).count();
+        let even = (copies * usize::from(count)).div_ceil(nodes.len());
+        even.min((per_region * usize::from(count)).div_ceil(in_region))
+    };
+    let shares = BTreeMap::from_iter(nodes.iter().map(|node| (node, share_of(node))));
     while holders.iter().any(|chosen| chosen.len() < copies) {
         for &(group, node) in &pairs {
             let Some(chosen) = holders.get_mut(usize::from(group)) else { continue };
             let load = held.entry(node).or_default();
             let in_region = chosen.iter().filter(|other| other.region == node.region).count();
-            let has_room = chosen.len() < copies && in_region < copies.div_ceil(regions);
+            let has_room = chosen.len() < copies && in_region < per_region;
+            let share = shares.get(node).map_or(0, |share| share + surplus);
             if has_room && *load < share && !chosen.contains(&node) {
                 *load += 1;
                 chosen.push(node);
             }
         }
         // Where regions differ in size, the nodes of a small one take more than their share.
-        share += 1;
+        surplus += 1;
     }
     let mut led: BTreeMap<&NodeLocation, usize> = BTreeMap::new();
     for chosen in &mut holders {
@@ -191,6 +198,19 @@ mod tests {
                 let led = groups.iter().filter(|holders| holders[0] == site).count();
                 assert!(held <= 36 / sites.len() + 1, "{regions:?}: {held}");
                 assert!(led <= 12 / sites.len() + 1, "{regions:?}: {led}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_nodes_of_a_region_share_its_copies_evenly_also_beside_smaller_regions() {
+        for regions in [[2, 1, 1], [3, 3, 2], [4, 1, 3]] {
+            let sites = list_sites(&regions);
+            let groups = spread_groups(12, &sites);
+            for site in &sites {
+                let held = groups.iter().filter(|holders| holders.contains(&site)).count();
+                let peers = sites.iter().filter(|other| other.region == site.region).count();
+                assert_eq!(held, 12 / peers, "{regions:?}");
             }
         }
     }
