@@ -16,7 +16,7 @@ use crate::draft::{DraftPhase, DraftRecord, LawChange, SuspensionPhase, Suspensi
 use crate::machines::MachineRecords;
 use crate::packs::{PackArchive, PackOrigin, PackPhase, StoredPack, parse_pack};
 use crate::refusal::require;
-use crate::registry::NodeRegistry;
+use crate::registry::{FormerGroups, NodeRegistry};
 use crate::signing::domain::statement_message;
 use crate::signing::keys::hash_parts;
 use crate::staff::DomainStaff;
@@ -167,7 +167,8 @@ impl Ledger {
                 self.first_keys.insert(domain.clone(), PublicKey::from_slice(&key).ok()?);
             }
             Content::Settings(settings) => {
-                self.registry.domains.extend([DomainRecord::from_proto(&settings).ok()?])
+                let (domain, record) = DomainRecord::from_proto(&settings).ok()?;
+                self.registry.put_settings(domain, record, origin.at)
             }
             Content::Node(node) => {
                 self.registry.put_node(NodeRecord::from_proto(&node)?, origin.at)
@@ -298,6 +299,12 @@ impl Ledger {
     #[must_use]
     pub fn domains(&self) -> &BTreeMap<DomainId, DomainRecord> {
         &self.registry.domains
+    }
+
+    /// Returns the numbers of users groups that a domain has had before, the oldest first.
+    #[must_use]
+    pub fn list_former_groups(&self, domain: &DomainId) -> &[FormerGroups] {
+        self.registry.former_groups.get(domain).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the node that registered with a Raft id, now or earlier.

@@ -27,7 +27,7 @@ pub use default_packs::{DEFAULT_PACK_FILES, default_packs};
 pub use ledger::Ledger;
 pub use receipt_keys::{DomainKey, KeyChange, describe_later_key, read_stated_key};
 pub use refusal::LedgerRefusal;
-pub use registry::{DomainRecord, NodeRecord};
+pub use registry::{DomainRecord, FormerGroups, NodeRecord};
 pub use retention::RetentionLaw;
 pub use signing::domain::{DomainSigner, ProvenBytes};
 pub use signing::keys::{PublicKey, SigningKey, sha256_hex};

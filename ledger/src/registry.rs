@@ -52,7 +52,7 @@ impl NodeRecord {
 /// The settings of a residency domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainRecord {
-    /// The number of users groups, which is fixed.
+    /// The number of users groups. Only a restore changes it.
     pub users_groups: u16,
     /// The public URL of the domain's routers, if it has any.
     pub edge_url: Option<String>,
@@ -79,21 +79,33 @@ impl DomainRecord {
     ///
     /// # Errors
     /// [`LedgerRefusal::Conflict`] with the setting that differs.
-    pub fn check_successor(&self, new: &Self) -> Result<(), LedgerRefusal> {
-        let (fixed, found) = (self.users_groups, new.users_groups);
+    pub fn check_successor(&self, new: &PutDomain) -> Result<(), LedgerRefusal> {
+        let (fixed, found) = (u32::from(self.users_groups), new.users_groups);
         let words =
             format!("users_groups is {found}, and the domain has {fixed}: set it to {fixed}");
-        require(fixed == found, LedgerRefusal::Conflict(words))?;
+        let is_division = new.is_divided && found.is_multiple_of(fixed);
+        require(fixed == found || is_division, LedgerRefusal::Conflict(words))?;
         let words = "row.key is not the domain's: copy keys_dir from another node of the domain";
         let is_same_key = self.row_key_check.is_empty() || self.row_key_check == new.row_key_check;
         require(is_same_key, LedgerRefusal::Conflict(words.into()))
     }
 }
 
+/// A number of users groups that a domain had until a restore divided them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FormerGroups {
+    /// The number.
+    pub count: u16,
+    /// The time at which the domain stated the next one.
+    pub until: UnixMillis,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NodeRegistry {
     pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
     pub(crate) domains: BTreeMap<DomainId, DomainRecord>,
+    /// The oldest first.
+    pub(crate) former_groups: BTreeMap<DomainId, Vec<FormerGroups>>,
     /// The ids that nodes had before they were wiped. A group may still count their votes.
     pub(crate) former_ids: BTreeMap<u64, NodeId>,
     /// The time at which a statement made each of these ids a former one.
@@ -147,9 +159,18 @@ impl NodeRegistry {
         signer: &DomainId,
         settings: &PutDomain,
     ) -> Result<(), LedgerRefusal> {
-        let (domain, record) = DomainRecord::from_proto(settings)?;
+        let (domain, _) = DomainRecord::from_proto(settings)?;
         require_own(signer, &domain, "the record")?;
-        self.domains.get(&domain).map_or(Ok(()), |stored| stored.check_successor(&record))
+        self.domains.get(&domain).map_or(Ok(()), |stored| stored.check_successor(settings))
+    }
+
+    pub(crate) fn put_settings(&mut self, domain: DomainId, record: DomainRecord, at: UnixMillis) {
+        let stored = self.domains.get(&domain).map(|stored| stored.users_groups);
+        if let Some(count) = stored.filter(|count| *count != record.users_groups) {
+            let former = FormerGroups { count, until: at };
+            self.former_groups.entry(domain.clone()).or_default().push(former);
+        }
+        self.domains.insert(domain, record);
     }
 }
 

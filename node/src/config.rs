@@ -28,7 +28,7 @@ use bailiwick_node_users::crypto::{KeyFolder, VaultTransit};
 use crate::learning::LearningSettings;
 
 /// The default number of users groups in a domain.
-const USERS_GROUPS_DEFAULT: u16 = 2;
+pub const USERS_GROUPS_DEFAULT: u16 = 2;
 /// The default number of log entries after which a group makes a snapshot.
 const SNAPSHOT_EVERY_DEFAULT: u64 = 10_000;
 const SNAPSHOT_EVERY_MIN: u64 = 10;
@@ -66,7 +66,7 @@ pub struct RawConfig {
     #[serde(default)]
     pub seeds: Vec<RawSeed>,
     /// The number of Raft groups that share the domain's users, 1 to 256. Each stands on three nodes.
-    /// `cluster init` sets 12. It is fixed once the domain exists.
+    /// `cluster init` sets 12. Once the domain exists, only `restore --groups` changes it.
     #[schemars(extend("default" = USERS_GROUPS_DEFAULT))]
     pub users_groups: Option<u16>,
     /// The public URL of the domain's routers. Other domains send its users there.

@@ -68,15 +68,17 @@ impl BareReplica {
 
     /// Writes empty rows, as if earlier commands had written them.
     pub fn put_rows(&mut self, keys: impl IntoIterator<Item = Vec<u8>>) {
+        self.edit_rows(|view| keys.into_iter().for_each(|key| view.put(&key, Vec::new()).unwrap()));
+    }
+
+    /// Changes rows without a command.
+    pub fn edit_rows(&mut self, edit: impl FnOnce(&mut StateView<'_>)) {
         self.last_index += 1;
-        let index = self.last_index;
-        let put = |view: &mut StateView<'_>| {
-            for key in keys {
-                view.put(&key, Vec::new()).unwrap();
-            }
-            mark_applied(index)
+        let work = |view: &mut StateView<'_>| {
+            edit(view);
+            mark_applied(self.last_index)
         };
-        self.group.apply(put).unwrap();
+        self.group.apply(work).unwrap();
     }
 }
 

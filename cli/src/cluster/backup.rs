@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::OperatorSession;
 use super::args::AccessArgs;
+use crate::setup::settings::set_users_groups;
 use crate::setup::{OperationError, print_line};
 
 const LEDGER_COPY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,6 +69,9 @@ pub(super) struct RestoreOptions {
     /// Restore without the objects that are missing or damaged, and say what is lost.
     #[arg(long)]
     skip_damaged: bool,
+    /// Divide the users into this many groups: a multiple of the number in the backup. It also sets `users_groups`.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(super) groups: Option<u16>,
 }
 
 impl RestoreOptions {
@@ -77,6 +81,7 @@ impl RestoreOptions {
             until_ms: self.until.map(jiff::Timestamp::as_millisecond),
             whole_cluster: self.whole_cluster,
             skips_damage: self.skip_damaged,
+            groups: self.groups.map(u32::from),
         }
     }
 }
@@ -86,11 +91,25 @@ pub(crate) async fn restore_invited(
     config: &Path,
     order: RestoreOrder,
 ) -> Result<(), OperationError> {
-    match restore_node(&load_config(config)?, order).await {
+    let loaded = load_config(config)?;
+    match restore_node(&loaded, order).await {
         Err(BackupError::Living(why)) => tracing::info!("nothing is restored: {why}"),
-        restored => restored?.iter().for_each(|line| tracing::info!("{line}")),
+        restored => {
+            restored?.iter().for_each(|line| tracing::info!("{line}"));
+            adopt_groups(config, &loaded, order)?;
+        }
     }
     Ok(())
+}
+
+/// Puts the number of groups that a restore has made into the node's configuration.
+fn adopt_groups(
+    path: &Path,
+    loaded: &NodeConfig,
+    order: RestoreOrder,
+) -> Result<(), OperationError> {
+    let changed = order.groups.filter(|count| *count != u32::from(loaded.users_groups));
+    changed.map_or(Ok(()), |count| set_users_groups(path, count))
 }
 
 fn load_config(path: &Path) -> Result<NodeConfig, OperationError> {
@@ -154,8 +173,15 @@ impl OperatorSession {
 
 impl RestoreArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
-        let options = self.options.to_order(None);
-        restore_node(&load_config(&self.config)?, options).await?.into_iter().for_each(print_line);
+        let (options, loaded) = (self.options.to_order(None), load_config(&self.config)?);
+        restore_node(&loaded, options).await?.into_iter().for_each(print_line);
+        adopt_groups(&self.config, &loaded, options)?;
+        if let Some(count) = options.groups {
+            print_line(format_args!(
+                "Set `users_groups = {count}` in the domain's settings.toml in pki/, and on its other nodes.\n\
+                 Copy the backup now, and keep the copy until `bailiwick backup now` has passed."
+            ));
+        }
         print_line(
             "Start this node, and then invite the others. No node of the lost domain may run again.",
         );

@@ -1,5 +1,6 @@
 //! `bailiwick cluster invite`: the line for one machine. It is made without the cluster.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bailiwick_base::clock::system_clock;
@@ -8,6 +9,7 @@ use bailiwick_ledger::OWNERS_FILE;
 use bailiwick_net::certificates::CertificateDetails;
 use bailiwick_net::pki::TRUST_DIR;
 use bailiwick_net::{ProcessIdentity, ProcessRole};
+use bailiwick_node::config::USERS_GROUPS_DEFAULT;
 use bailiwick_proto::edge::{Founding, Invitation, KnownNode, RestoreOrder};
 
 use super::OperatorSession;
@@ -15,7 +17,9 @@ use super::args::{InviteArgs, InvitedRole};
 use super::folder::SETTINGS_FILE;
 use super::roster::{MachineRoster, RosterNode};
 use crate::setup::invitation::{FORMAT, founding_issuer_hash, invitation_to_line};
-use crate::setup::settings::{advertised_addresses, check_settings};
+use crate::setup::settings::{
+    advertised_addresses, check_settings, find_users_groups, set_users_groups,
+};
 use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 /// The line of a first node holds the domain's secrets, and lets a machine found. So it ends soon.
@@ -31,12 +35,31 @@ fn choose_name(args: &InviteArgs, roster: &MachineRoster) -> Result<NodeName, Op
         .map_or_else(|| free.unwrap_or_default().parse().map_err(OperationError::refused), Ok)
 }
 
+/// Gives the domain's later invitations the number of groups that a restore is about to make.
+fn plan_division(settings: &Path, count: u32) -> Result<(), OperationError> {
+    let present = find_users_groups(&read_or_empty(settings)?).map_err(OperationError::refused)?;
+    let present = present.map_or(USERS_GROUPS_DEFAULT.into(), toml::Spanned::into_inner);
+    if !count.is_multiple_of(present) {
+        return Err(OperationError::refused(format!(
+            "--groups must be a multiple of {present}, the `users_groups` of {}",
+            settings.display()
+        )));
+    }
+    eprintln!(
+        "Copy the backup before the node joins. Keep the copy until `bailiwick backup now` has passed."
+    );
+    set_users_groups(settings, count)
+}
+
 impl OperatorSession {
     pub(super) async fn invite(&self, args: &InviteArgs) -> Result<String, OperationError> {
         let (folder, home) = (&self.folder, self.folder.home());
         let is_first = self.check_first(args).await?;
         let roster =
             if is_first { MachineRoster::default() } else { folder.read_roster(&folder.domain)? };
+        if let Some(count) = args.restore_options.groups {
+            plan_division(&home.join(SETTINGS_FILE), count.into())?;
+        }
         let (settings, jwks) =
             (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);
         check_settings(&settings, !jwks.is_empty()).map_err(|error| {
@@ -138,7 +161,7 @@ impl OperatorSession {
         }
         if args.restore_options.to_order(None) != RestoreOrder::default() {
             return Err(OperationError::refused(
-                "--until, --whole-cluster and --skip-damaged need --restore",
+                "--until, --whole-cluster, --skip-damaged and --groups need --restore",
             ));
         }
         if args.first {

@@ -1,14 +1,16 @@
 //! The configuration that `join` writes: the domain's settings, and the files and addresses of this machine.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
+use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_node::config::{NodeConfig, RawConfig};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::{Invitation, KnownNode};
-use toml::{Table, Value};
+use toml::{Spanned, Table, Value};
 
-use crate::setup::{JWKS_FILE, OperationError};
+use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 
 const NODE_PORT: u16 = 7000;
 const ROUTER_PORT: u16 = 8080;
@@ -154,6 +156,39 @@ pub(crate) fn parse_node_config(config: Table) -> Result<NodeConfig, OperationEr
     raw.try_into().map_err(OperationError::refused)
 }
 
+/// Sets `users_groups` in a node's configuration, or in a domain's settings. The rest of the file stays as it is, and
+/// so do its owner and its mode.
+pub(crate) fn set_users_groups(path: &Path, count: u32) -> Result<(), OperationError> {
+    let refuse = |error: &dyn std::fmt::Display| {
+        let shown = path.display();
+        OperationError::refused(format!(
+            "{shown}: {error}; set `users_groups = {count}` there by hand"
+        ))
+    };
+    let mut text = read_or_empty(path)?.trim_start_matches('\u{feff}').to_owned();
+    match find_users_groups(&text).map_err(|error| refuse(&error))? {
+        Some(found) if *found.get_ref() == count => return Ok(()),
+        Some(found) => text.replace_range(found.span(), &count.to_string()),
+        None => text.insert_str(0, &format!("users_groups = {count}\n")),
+    }
+    let replace = || {
+        let before = path.metadata()?;
+        durable::replace_file(path, FileAccess::Private, text.as_bytes())?;
+        std::fs::set_permissions(path, before.permissions())?;
+        std::os::unix::fs::chown(path, Some(before.uid()), Some(before.gid()))
+    };
+    replace().map_err(|error| refuse(&error))
+}
+
+/// Returns the setting `users_groups`, with its place in the text.
+pub(crate) fn find_users_groups(text: &str) -> Result<Option<Spanned<u32>>, toml::de::Error> {
+    #[derive(serde::Deserialize)]
+    struct GroupsSetting {
+        users_groups: Option<Spanned<u32>>,
+    }
+    toml::from_str(text).map(|found: GroupsSetting| found.users_groups)
+}
+
 /// Checks that a node would start with a domain's settings.
 pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), OperationError> {
     let (settings, jwks) =
@@ -168,4 +203,25 @@ pub(crate) fn check_settings(settings: &str, has_jwks: bool) -> Result<(), Opera
         layout.build_node_config(&Invitation { settings, jwks, ..Invitation::default() }, &[])?,
     )
     .map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_number_of_groups_is_set_and_the_rest_of_the_file_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let set_twelve = |before: &str| {
+            let path = folder.path().join("node.toml");
+            std::fs::write(&path, before).unwrap();
+            set_users_groups(&path, 12).unwrap();
+            std::fs::read_to_string(path).unwrap()
+        };
+        assert_eq!(
+            set_twelve("\u{feff}# users_groups = 2\r\nusers_groups=2 # ours\r\n"),
+            "# users_groups = 2\r\nusers_groups=12 # ours\r\n"
+        );
+        assert_eq!(set_twelve("[tokens]\n"), "users_groups = 12\n[tokens]\n");
+    }
 }

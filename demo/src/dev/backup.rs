@@ -101,7 +101,11 @@ pub(super) async fn restore_domains(plan: &ClusterPlan, folder: &Path) -> Result
             Some(BackupSettings { place, kept_days: 0, interval: Default::default() });
         let restored = restore_node(
             &config,
-            RestoreOrder { whole_cluster: number == 0, ..RestoreOrder::default() },
+            RestoreOrder {
+                whole_cluster: number == 0,
+                groups: Some(config.users_groups.into()),
+                ..RestoreOrder::default()
+            },
         )
         .await;
         let lines = restored.map_err(|error| {

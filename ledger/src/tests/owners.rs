@@ -126,14 +126,31 @@ fn all_nodes_of_a_domain_look_for_a_user_in_one_place() {
         Content::Settings(PutDomain {
             domain: "eu".into(),
             users_groups,
-            edge: String::new(),
             row_key_check: vec![check],
+            ..PutDomain::default()
         })
     };
     cluster.state("eu", settings(2, 7)).unwrap();
     assert_refused(cluster.state("eu", settings(3, 7)), "set it to 2");
     assert_refused(cluster.state("eu", settings(2, 8)), "row.key");
     assert_refused(cluster.state("us", settings(2, 7)), "belongs to domain eu");
+}
+
+#[test]
+fn only_a_division_changes_the_number_of_users_groups() {
+    let mut cluster = TestCluster::new();
+    let settings = |users_groups, is_divided| {
+        let domain = "eu".into();
+        Content::Settings(PutDomain { domain, users_groups, is_divided, ..PutDomain::default() })
+    };
+    cluster.state("eu", settings(2, false)).unwrap();
+    assert_refused(cluster.state("eu", settings(12, false)), "set it to 2");
+    assert_refused(cluster.state("eu", settings(5, true)), "set it to 2");
+    cluster.state("eu", settings(12, true)).unwrap();
+    cluster.state("eu", settings(12, false)).unwrap();
+    assert_refused(cluster.state("eu", settings(2, true)), "set it to 12");
+    let former = cluster.ledger.list_former_groups(&eu()).iter().map(|former| former.count);
+    assert_eq!(Vec::from_iter(former), [2]);
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Extends, begins and deletes the chains of one group.
 
+use std::collections::BTreeSet;
+
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::replication::{RaftGroup, TERM_JUMP};
 use bailiwick_node_users::crypto::KeyRing as _;
+use bailiwick_node_users::read::read_lineage;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::store::state::AppliedState;
 use bailiwick_raft::types::{LogId, raft_id_to_node};
@@ -174,6 +177,47 @@ impl BackupWriter {
             (at.0, self.parts.machine.key_ring.current_epoch().max(manifest.epoch));
         manifest.members = list_members(&group.reader().applied_state()).collect();
         self.store.put_both_manifests(&group.id().to_string(), manifest).await
+    }
+
+    /// Returns the time and the log index of each snapshot in a group's folder, also of those that `manifest` lacks.
+    pub(super) async fn list_snapshots(
+        &self,
+        group: &GroupId,
+        manifest: &BackupManifest,
+    ) -> Result<Vec<(UnixMillis, u64)>, BackupError> {
+        let mut snapshots = Vec::new();
+        for name in self.store.list(&group.to_string()).await? {
+            let Some((began_ms, index)) = parse_pair(&name) else { continue };
+            let is_named = manifest.chains.iter().any(|chain| chain.began_ms == began_ms);
+            if is_named || self.store.has_objects(&format!("{group}/{name}")).await? {
+                snapshots.push((UnixMillis(began_ms), index));
+            }
+        }
+        Ok(snapshots)
+    }
+
+    /// Does the same for the snapshots of a group's ancestors from before its division. They hold its users too.
+    pub(super) async fn list_inherited_snapshots(
+        &self,
+        group: &RaftGroup,
+    ) -> Result<Vec<(UnixMillis, u64)>, BackupError> {
+        let lineage = read_lineage(&group.reader().clone().into()).map_err(BackupError::other)?;
+        let (Some(lineage), GroupId::Users { domain, number }) = (lineage, group.id()) else {
+            return Ok(Vec::new());
+        };
+        let is_earlier = |(_, index): &(UnixMillis, u64)| *index < lineage.first_index;
+        let known = self.parts.machine.upkeep.backups.lock().get(group.id()).cloned();
+        // No node writes such snapshots any more. Once they are gone, no round asks again.
+        if known.is_some_and(|known| !known.snapshots.iter().any(is_earlier)) {
+            return Ok(Vec::new());
+        }
+        let ancestors = lineage.former_groups.iter().map(|count| number % *count as u16);
+        let mut snapshots = Vec::new();
+        for number in BTreeSet::from_iter(ancestors.filter(|ancestor| ancestor != number)) {
+            let ancestor = GroupId::Users { domain: domain.clone(), number };
+            snapshots.extend(self.list_snapshots(&ancestor, &BackupManifest::default()).await?);
+        }
+        Ok(snapshots.into_iter().filter(is_earlier).collect())
     }
 
     /// Deletes the chains that no restore within the kept days needs. The newest one always stays.

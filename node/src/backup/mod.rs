@@ -12,6 +12,7 @@
 
 mod bucket_state;
 mod chains;
+mod division;
 mod files;
 mod reader;
 mod recovery_point;

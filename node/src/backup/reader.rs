@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_net::{ProcessIdentity, TlsCredentials};
-use bailiwick_node_users::crypto::{KekRing, keys};
+use bailiwick_node_users::crypto::{DomainSecret, KekRing, keys};
 use bailiwick_node_users::decision_log::folder::DECISIONS_DIR;
 use bailiwick_proto::store::{BackupChain, BackupEntries, BackupManifest};
 use bailiwick_raft::types::Entry;
@@ -39,7 +39,7 @@ pub(super) fn format_time(at: UnixMillis) -> String {
 /// Opens the backup that a node's configuration names, with that node's keys.
 pub(super) async fn open_with_keys(
     config: &NodeConfig,
-) -> Result<(BackupReader, ProcessIdentity, KekRing), BackupError> {
+) -> Result<(BackupReader, ProcessIdentity, KekRing, DomainSecret), BackupError> {
     let settings = config.storage.backup.as_ref().ok_or_else(BackupError::not_configured)?;
     let identity = TlsCredentials::load(&config.credentials_dir)
         .map_err(BackupError::other)?
@@ -62,6 +62,7 @@ pub(super) async fn open_with_keys(
         },
         identity,
         keys.kek_ring,
+        keys.domain_secret,
     ))
 }
 
@@ -74,16 +75,21 @@ impl BackupReader {
         Ok(open_with_keys(config).await?.0)
     }
 
-    /// Checks that the place has a backup of this domain, with as many groups as the node has.
-    pub(super) async fn check_groups(&self) -> Result<(), BackupError> {
+    /// Lists the groups that have a folder. Fails if the place has no backup of this domain.
+    pub(super) async fn list_stored_groups(&self) -> Result<Vec<GroupId>, BackupError> {
         let folders = self.store.list("").await?;
-        let mut groups = folders.iter().filter_map(|name| name.parse::<GroupId>().ok()).peekable();
-        if groups.peek().is_none() {
+        let groups = Vec::from_iter(folders.iter().filter_map(|name| name.parse().ok()));
+        if groups.is_empty() {
             return Err(BackupError::other(
                 "the place has no backup of this domain: check `storage.backup`, or run `bailiwick backup now`",
             ));
         }
-        match groups.find(|group| !self.groups.contains(group)) {
+        Ok(groups)
+    }
+
+    /// Checks that the backup has no more groups than the node.
+    async fn check_groups(&self) -> Result<(), BackupError> {
+        match self.list_stored_groups().await?.iter().find(|group| !self.groups.contains(group)) {
             Some(group) => Err(BackupError::other(format!(
                 "the backup has the group {group}: set `users_groups` as it was"
             ))),

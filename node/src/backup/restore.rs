@@ -15,12 +15,12 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_net::ProcessIdentity;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::TERM_JUMP;
-use bailiwick_node_users::crypto::KeyRing;
+use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, find_place, measure_files};
+use bailiwick_node_users::read::read_lineage;
 use bailiwick_node_users::{AppliedPart, RowCipher, UsersMachine};
 use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_proto::store::BackupChain;
-use bailiwick_raft::adapter::log_storage::GroupLog;
 use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupStateMachine};
 use bailiwick_raft::store::data_dir::remove_tree;
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
@@ -32,13 +32,14 @@ use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 
 use super::chains::chain_folder;
+use super::division::GroupLayout;
 use super::reader::{find_unbroken, format_time, open_with_keys};
 use super::recovery_point::RecoveryPoint;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
 use crate::machine::MARKS_FILE;
-use crate::start::replicas::open_group;
+use crate::start::replicas::{OpenedGroup, open_group};
 use crate::start::wide_machine::WideViews;
 
 /// More entries than a group takes between two copies of its log.
@@ -54,6 +55,8 @@ struct NodeRestore {
     options: RestoreOrder,
     identity: ProcessIdentity,
     ring: Arc<dyn KeyRing>,
+    secret: DomainSecret,
+    layout: GroupLayout,
     log: WriteAheadLog,
     store: StateStore,
     control: Arc<ControlState>,
@@ -73,6 +76,12 @@ fn read_command_time(entry: &Entry) -> Option<UnixMillis> {
     let EntryPayload::Normal(command) = &entry.payload else { return None };
     let time = <CommandTime as prost::Message>::decode(&command.as_bytes()[..]).ok()?;
     Some(UnixMillis(time.at_ms)).filter(|at| at.0 > 0)
+}
+
+/// Returns the position of the entry that names the new member.
+fn jump_ahead(machine: &GroupStateMachine) -> LogId {
+    let last = machine.reader().applied_state().last_applied.unwrap_or(LogId::new_term_index(0, 0));
+    LogId::new_term_index(last.leader_id.term + TERM_JUMP, last.index + INDEX_JUMP)
 }
 
 /// Checks that a directory holds no node's data.
@@ -124,8 +133,9 @@ async fn restore_into(
     config: &NodeConfig,
     options: RestoreOrder,
 ) -> Result<Vec<String>, BackupError> {
-    let (backup, identity, ring) = open_with_keys(config).await?;
-    backup.check_groups().await?;
+    let (backup, identity, ring, secret) = open_with_keys(config).await?;
+    let stored = backup.list_stored_groups().await?;
+    let layout = GroupLayout::new(&identity.domain, &stored, config.users_groups, options.groups);
     let written_ms = backup
         .store
         .find_either_manifest(&GroupId::Control.to_string())
@@ -153,6 +163,8 @@ async fn restore_into(
         options,
         identity,
         ring: Arc::new(ring),
+        secret,
+        layout,
         log,
         store,
         control: Arc::default(),
@@ -161,30 +173,102 @@ async fn restore_into(
     };
     restore.copy_files(path).await?;
     let damaged_files = std::mem::take(&mut restore.report);
-    let (mut has_other_domains, mut point) = (false, RecoveryPoint::default());
-    for group in restore.backup.groups.clone() {
-        if group.pinned_to().is_none() && has_other_domains {
-            continue;
-        }
-        let (mut log, mut machine, reached) = restore.replay_group(&group).await?;
-        let members = machine.reader().applied_state().membership;
-        restore.check_receipt_key(config)?;
-        has_other_domains = !options.whole_cluster
-            && members.membership().nodes().any(|(_, it)| it.domain != restore.identity.domain);
-        if has_other_domains {
-            restore.store.remove_group(&group).map_err(BackupError::other)?;
-            restore.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
-            continue;
-        }
-        point.note_group(&group, reached);
-        restore.take_over(&group, &mut log, &mut machine).await.map_err(BackupError::other)?;
-    }
+    let mut point = RecoveryPoint::default();
+    restore.restore_wide_groups(config, &mut point).await?;
+    restore.restore_users_groups(&mut point).await?;
     restore.report.extend(damaged_files);
     restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
     Ok(restore.report)
 }
 
 impl NodeRestore {
+    /// Restores `control` and the catalog, unless they will come from other domains.
+    async fn restore_wide_groups(
+        &mut self,
+        config: &NodeConfig,
+        point: &mut RecoveryPoint,
+    ) -> Result<(), BackupError> {
+        for group in self.backup.groups.clone().iter().filter(|it| it.pinned_to().is_none()) {
+            let (opened, reached) = self.replay_group(group).await?;
+            let reader = opened.machine.reader();
+            self.check_receipt_key(config)?;
+            self.layout.check_counts(&self.control.view().ledger)?;
+            let members = reader.applied_state().membership;
+            let has_other_domains = !self.options.whole_cluster
+                && members.membership().nodes().any(|(_, it)| it.domain != self.identity.domain);
+            if has_other_domains {
+                if self.layout.is_division() && reader.log_version() < LogVersion::DIVIDED_GROUPS {
+                    return Err(BackupError::other(
+                        "--groups needs a backup from after `cluster finalize-upgrade` in all domains",
+                    ));
+                }
+                self.report = vec!["The law and the catalog will come from the other domains. If none is left, restore with --whole-cluster.".into()];
+                return self.store.remove_group(group).map_err(BackupError::other);
+            }
+            point.note_group(group, reached);
+            let log_id = jump_ahead(&opened.machine);
+            self.take_over(group, opened, log_id).await.map_err(BackupError::other)?;
+        }
+        Ok(())
+    }
+
+    async fn restore_users_groups(&mut self, point: &mut RecoveryPoint) -> Result<(), BackupError> {
+        let (mut first_lineage, first_index) = (None, self.find_first_index().await?);
+        for group in &self.layout.list_stored() {
+            let (opened, reached) = self.replay_group(group).await?;
+            point.note_group(group, reached);
+            let lineage = read_lineage(&opened.machine.reader().into());
+            let (lineage, mut log_id) =
+                (lineage.map_err(BackupError::other)?, jump_ahead(&opened.machine));
+            let first = first_lineage.get_or_insert_with(|| lineage.clone());
+            self.layout.check_lineage(first.as_ref(), lineage.as_ref())?;
+            if self.layout.is_division() {
+                log_id.index = first_index;
+                let (lineage, keys) =
+                    (self.layout.extend_lineage(lineage, log_id.index), (&self.ring, &self.secret));
+                let heirs = self.layout.divide_group(&self.store, keys, group, lineage)?;
+                for heir in &heirs {
+                    let opened = self.open_replica(heir, None)?;
+                    self.take_over(heir, opened, log_id).await.map_err(BackupError::other)?;
+                }
+                self.report.push(format!("{group} is divided into {} groups.", heirs.len() + 1));
+            }
+            self.take_over(group, opened, log_id).await.map_err(BackupError::other)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the index at which the logs of all divided groups begin. So an index tells in any group's folder whether a
+    /// chain is from before the division.
+    async fn find_first_index(&self) -> Result<u64, BackupError> {
+        let mut last_index = 0;
+        for group in self.layout.list_stored() {
+            let manifest = self.backup.store.find_either_manifest(&group.to_string()).await;
+            let chains = manifest?.unwrap_or_default().chains;
+            last_index = chains.iter().map(|chain| chain.last_index).fold(last_index, u64::max);
+        }
+        Ok(last_index + INDEX_JUMP)
+    }
+
+    fn open_replica(
+        &self,
+        group: &GroupId,
+        until: Option<UnixMillis>,
+    ) -> Result<OpenedGroup, BackupError> {
+        let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring)) {
+            Ok(cipher) => Arc::new(
+                UsersMachine::new(cipher.into(), Arc::default())
+                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
+                    .with_restored_logs(self.log_lengths.clone()),
+            ),
+            Err(_) => WideViews { control: Arc::clone(&self.control), ..WideViews::default() }
+                .build_machine(group),
+        };
+        let (version, executor) = (LogVersion::NEWEST, BlockingExecutor::Pool);
+        open_group(&self.log, &self.store, (group.clone(), rules), version, executor)
+            .map_err(BackupError::other)
+    }
+
     /// Without its receipt key, the domain could neither register the node nor replace the key.
     fn check_receipt_key(&self, config: &NodeConfig) -> Result<(), BackupError> {
         let number = self.control.view().ledger.key_number(&self.identity.domain);
@@ -221,7 +305,7 @@ impl NodeRestore {
     async fn replay_group(
         &mut self,
         group: &GroupId,
-    ) -> Result<(GroupLog, GroupStateMachine, UnixMillis), BackupError> {
+    ) -> Result<(OpenedGroup, UnixMillis), BackupError> {
         let name = group.to_string();
         self.tolerate(
             self.backup.store.get_manifest(&name).await.map(drop),
@@ -232,35 +316,19 @@ impl NodeRestore {
             .ok_or_else(|| BackupError::damaged(&format!("{name}/manifest"), "is missing"))?;
         self.backup.check_epoch(&manifest)?;
         let until = self.options.until_ms.map(UnixMillis).filter(|_| *group != GroupId::Control);
-        let rules = match RowCipher::new(group.clone(), Arc::clone(&self.ring)) {
-            Ok(cipher) => Arc::new(
-                UsersMachine::new(cipher.into(), Arc::default())
-                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
-                    .with_restored_logs(self.log_lengths.clone()),
-            ),
-            Err(_) => WideViews { control: Arc::clone(&self.control), ..WideViews::default() }
-                .build_machine(group),
-        };
-        let opened = open_group(
-            &self.log,
-            &self.store,
-            (group.clone(), rules),
-            LogVersion::NEWEST,
-            BlockingExecutor::Pool,
-        );
-        let opened = opened.map_err(BackupError::other)?;
-        let (log, mut machine) = (opened.log, opened.machine);
+        let mut opened = self.open_replica(group, until)?;
+        let machine = &mut opened.machine;
         let unbroken = manifest.chains.split_at(find_unbroken(&manifest)).1;
         let early = unbroken
             .iter()
             .enumerate()
             .filter(|(_, chain)| until.is_none_or(|until| chain.began_ms <= until.0));
         for (first, chain) in early.rev() {
-            let installed = self.install_snapshot(&mut machine, group, chain).await;
+            let installed = self.install_snapshot(machine, group, chain).await;
             if self.tolerate(installed, "an earlier snapshot stands in")? {
                 let mut reached = UnixMillis(chain.began_ms - SNAPSHOT_AGE_MS_MAX);
                 let chains = unbroken.split_at(first).1;
-                let applied = self.apply_log(&mut machine, group, chains, &mut reached).await;
+                let applied = self.apply_log(machine, group, chains, &mut reached).await;
                 if self
                     .tolerate(applied, "all that followed is lost, also erasures and withdrawals")?
                 {
@@ -268,7 +336,7 @@ impl NodeRestore {
                     let shown = format_time(reached.min(until.unwrap_or(reached)));
                     self.report.push(format!("{group} is restored up to {shown}."));
                 }
-                return Ok((log, machine, reached));
+                return Ok((opened, reached));
             }
         }
         let earliest =
@@ -331,14 +399,15 @@ impl NodeRestore {
     async fn take_over(
         &self,
         group: &GroupId,
-        log: &mut GroupLog,
-        machine: &mut GroupStateMachine,
+        OpenedGroup { mut log, mut machine, .. }: OpenedGroup,
+        log_id: LogId,
     ) -> std::io::Result<()> {
-        let (reader, raft_id) = (machine.reader(), self.store.data_dir().raft_id());
-        let last = reader.applied_state().last_applied.unwrap_or(LogId::new_term_index(0, 0));
-        let log_id =
-            LogId::new_term_index(last.leader_id.term + TERM_JUMP, last.index + INDEX_JUMP);
-        let member = GroupMember::new(self.identity.to_node_location(), reader.log_version());
+        let (mut version, raft_id) =
+            (machine.reader().log_version(), self.store.data_dir().raft_id());
+        if self.layout.is_division() {
+            version = version.max(LogVersion::DIVIDED_GROUPS);
+        }
+        let member = GroupMember::new(self.identity.to_node_location(), version);
         let alone =
             Membership::new(vec![BTreeSet::from([raft_id])], BTreeMap::from([(raft_id, member)]));
         let entry = Entry {

@@ -19,7 +19,7 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::Mutex;
 
-use super::chains::{continues_chain, parse_pair};
+use super::chains::continues_chain;
 use super::store::run_blocking;
 use super::{BackupError, BackupReader, BackupSettings, BackupStore};
 use crate::components::NodeComponents;
@@ -273,7 +273,7 @@ impl BackupWriter {
     }
 
     async fn copy_group(&self, group: &RaftGroup, round: BackupRound) -> Result<(), BackupError> {
-        let (folder, cluster_id) = (group.id().to_string(), self.parts.control.view().cluster_id);
+        let cluster_id = self.parts.control.view().cluster_id;
         if cluster_id == 0 || group.reader().applied_state().last_applied.is_none() {
             return Ok(());
         }
@@ -311,14 +311,8 @@ impl BackupWriter {
             .await?;
             self.expire_chains(group, &mut manifest).await?;
         }
-        let mut snapshots = Vec::new();
-        for name in self.store.list(&folder).await? {
-            let Some((began_ms, index)) = parse_pair(&name) else { continue };
-            let is_named = manifest.chains.iter().any(|chain| chain.began_ms == began_ms);
-            if is_named || self.store.has_objects(&format!("{folder}/{name}")).await? {
-                snapshots.push((UnixMillis(began_ms), index));
-            }
-        }
+        let mut snapshots = self.list_snapshots(group.id(), &manifest).await?;
+        snapshots.extend(self.list_inherited_snapshots(group).await?);
         let state = BackupState {
             written_at: manifest.chains.last().map(|_| UnixMillis(manifest.at_ms)),
             last_index: manifest.chains.last().map_or(0, |chain| chain.last_index),

@@ -45,7 +45,7 @@ pub(crate) struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    fn derive(secret: SecretKey, home: &DomainId, domain_secret: &DomainSecret) -> Self {
+    fn from_secret(secret: SecretKey, home: &DomainId, domain_secret: &DomainSecret) -> Self {
         Self {
             fetched_at: None,
             pages: PageKey::new(&secret),
@@ -76,7 +76,7 @@ impl ClusterKeyRing {
         clock: Clock,
     ) -> Self {
         Self {
-            first: Arc::new(ClusterKeys::derive(first.clone(), home, domain_secret)),
+            first: Arc::new(ClusterKeys::from_secret(first.clone(), home, domain_secret)),
             later: RwLock::default(),
             home: home.clone(),
             domain_secret: domain_secret.clone(),
@@ -100,7 +100,7 @@ impl ClusterKeyRing {
         let fetched_at = (source == SecretSource::Peer).then(|| (self.clock)());
         place.insert(Arc::new(ClusterKeys {
             fetched_at,
-            ..ClusterKeys::derive(secret, &self.home, &self.domain_secret)
+            ..ClusterKeys::from_secret(secret, &self.home, &self.domain_secret)
         }));
         true
     }
@@ -142,7 +142,7 @@ impl ClusterKeyRing {
     }
 
     /// Returns the keys that seal now.
-    pub(crate) fn current(&self) -> Arc<ClusterKeys> {
+    pub(crate) fn current_keys(&self) -> Arc<ClusterKeys> {
         let spread = self.list_later().into_iter().find(|(at, _)| self.has_spread(*at));
         spread.map_or_else(|| Arc::clone(&self.first), |(_, keys)| keys)
     }

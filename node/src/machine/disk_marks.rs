@@ -147,7 +147,7 @@ impl DiskHistory {
     }
 
     /// Advances the mark, and ends the node if its disk is an older one.
-    pub(crate) async fn maintain(
+    pub(crate) async fn maintain_marks(
         self: Arc<Self>,
         statuses: Arc<PeerStatuses>,
         environment: Environment,

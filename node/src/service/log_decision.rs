@@ -31,7 +31,7 @@ impl UserAccess {
         decision: &Decision,
         (nonce, label): ([u8; 8], &ListLabel),
     ) -> Result<(LogId, String), Failure> {
-        let keys = self.context.keys.cluster.current();
+        let keys = self.context.keys.cluster.current_keys();
         let (key, label) = (&keys.log_ids, label.encode_to_vec());
         let id = key.derive_id(nonce, &label);
         let text = key.format_id(&id, &label);

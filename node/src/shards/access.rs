@@ -4,6 +4,7 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_node_cluster::replication::{
     CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
@@ -229,7 +230,7 @@ impl GroupAccess {
         is_scan: bool,
         read: impl Fn(RowReader) -> F,
     ) -> Result<T, Failure> {
-        let mut pages = 1;
+        let (mut pages, mut has_mixed_fetches, mut has_begun_again) = (1, false, false);
         loop {
             self.open().await?;
             let mut missed = {
@@ -237,11 +238,21 @@ impl GroupAccess {
                 let missed = self.reader.take_missed();
                 let has_left =
                     found.is_err() && self.reader.is_replica() && self.replica().is_none();
-                if missed.is_empty() && !has_left {
+                // The user's key may have been renewed between two fetches.
+                let may_begin_again = has_mixed_fetches
+                    && !has_begun_again
+                    && found.as_ref().is_err_and(|failure| failure.kind == ErrorKind::Broken);
+                if missed.is_empty() && !has_left && !may_begin_again {
                     return found;
                 }
                 missed
             };
+            if missed.is_empty() && has_mixed_fetches {
+                has_begun_again = true;
+                self.fetch_again(RowsRequest::default(), READ_TIMEOUT).await?;
+                continue;
+            }
+            has_mixed_fetches |= !missed.is_empty() && self.user.is_some();
             if is_scan {
                 let shared = if self.user.is_some() { USER_BYTES } else { KIND_BYTES };
                 for RowRange { from, to } in &mut missed {

@@ -1,18 +1,23 @@
 //! The users who asked lately, with their rows opened and all that rankings have derived from them.
 //!
 //! A replica drops a user as it applies a change of their rows, before anybody who waits for that change wakes up. So an
-//! open user is as fresh as the replica, and an erasure leaves nothing here. Rows from other nodes are never kept, since
-//! nothing would tell of their change.
+//! open user is as fresh as the replica, and an erasure leaves nothing here.
+//!
+//! Nothing tells of a change in a group that other nodes hold. Each request fetches such a user's sealed rows, and the
+//! open user counts only if it was made of the same bytes. It stays for a minute at most.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::SignalSet;
 use bailiwick_node_ranking::recommend::{KeptHistory, KeptValue};
 use bailiwick_node_users::crypto::UserKey;
+use bailiwick_node_users::read::read_sealed_rows;
 use bailiwick_node_users::{UserCache, UserRecord};
 use bailiwick_proto::failure::Failure;
+use bytes::Bytes;
 use lru::LruCache;
 use parking_lot::Mutex;
 
@@ -23,6 +28,24 @@ const OPEN_BYTES_MAX: usize = 64 << 20;
 /// An upper bound of the bytes of a user who has no items, and of those of each item besides its id.
 const USER_BYTES: usize = 2048;
 const ITEM_BYTES: usize = 192;
+/// An erased user of another node's group stays in memory for this long at most.
+const FETCHED_LIFE_MAX: Duration = Duration::from_secs(60);
+
+/// The rows of which an open user was made.
+#[derive(PartialEq)]
+enum RowOrigin {
+    Replica,
+    Fetched(Vec<Bytes>),
+}
+
+impl RowOrigin {
+    fn count_bytes(&self) -> usize {
+        match self {
+            Self::Replica => 0,
+            Self::Fetched(rows) => rows.iter().map(Bytes::len).sum(),
+        }
+    }
+}
 
 /// A user's record, and the history that the last ranking read.
 pub(crate) struct OpenUser {
@@ -30,6 +53,8 @@ pub(crate) struct OpenUser {
     pub(crate) record: Pinned<UserRecord>,
     /// The history by the granted signals and the blocks from home.
     pub(crate) history: KeptValue<(SignalSet, Vec<ItemId>), KeptHistory>,
+    /// `None` if the user is not kept.
+    origin: Option<RowOrigin>,
     /// The bytes of the record and of the history, which has its texts again.
     stored_bytes: usize,
 }
@@ -114,34 +139,59 @@ impl OpenUsers {
         key: &UserKey,
         local: &LocalDomain,
     ) -> Result<Arc<OpenUser>, Failure> {
-        let is_replica = || shard.group.replica().is_some();
-        self.find_or_read(key, local, is_replica, || shard.read_user(key))
+        let find_origin = || match (shard.group.replica(), shard.group.reader()) {
+            (Some(_), _) => Some(RowOrigin::Replica),
+            (None, rows) if rows.is_replica() => None,
+            (None, rows) => read_sealed_rows(rows, key).ok().flatten().map(RowOrigin::Fetched),
+        };
+        self.find_or_read(key, local, find_origin, || shard.read_user(key))
     }
 
     fn find_or_read(
         &self,
         key: &UserKey,
         local: &LocalDomain,
-        is_replica: impl Fn() -> bool,
+        find_origin: impl Fn() -> Option<RowOrigin>,
         read: impl FnOnce() -> Result<Pinned<UserRecord>, Failure>,
     ) -> Result<Arc<OpenUser>, Failure> {
-        let mut changes_before = None;
-        if is_replica() {
+        let origin = find_origin();
+        let changes_before = {
             let mut state = self.state.lock();
-            if let Some((user, _)) = state.users.get(key) {
+            if let Some((user, _)) = state.users.get(key).filter(|(user, _)| user.origin == origin)
+            {
                 return Ok(Arc::clone(user));
             }
-            changes_before = Some(*state.change_count_of(key));
-        }
+            *state.change_count_of(key)
+        };
         let record = read()?;
-        let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
-        let user =
-            Arc::new(OpenUser { key: *key, record, history: KeptValue::default(), stored_bytes });
-        let (is_replica, mut state) = (is_replica(), self.state.lock());
-        if is_replica && changes_before == Some(*state.change_count_of(key)) {
+        let origin = origin.filter(|before| find_origin().as_ref() == Some(before));
+        let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes)
+            + origin.as_ref().map_or(0, RowOrigin::count_bytes);
+        let history = KeptValue::default();
+        let user = Arc::new(OpenUser { key: *key, record, history, origin, stored_bytes });
+        let mut state = self.state.lock();
+        if user.origin.is_some() && changes_before == *state.change_count_of(key) {
             state.put_user(&user, stored_bytes, self.bytes_max);
         }
         Ok(user)
+    }
+
+    /// Drops the users of groups that other nodes hold.
+    pub(crate) fn forget_fetched(&self) {
+        let mut state = self.state.lock();
+        let fetched =
+            state.users.iter().filter(|(_, (it, _))| it.origin != Some(RowOrigin::Replica));
+        for key in Vec::from_iter(fetched.map(|(key, _)| *key)) {
+            state.remove_user(&key);
+        }
+    }
+
+    /// Does that again and again. Runs until it is cancelled.
+    pub(crate) async fn expire_fetched(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(FETCHED_LIFE_MAX).await;
+            self.forget_fetched();
+        }
     }
 
     /// Counts the bytes that a ranking has added to a user.
@@ -186,7 +236,7 @@ mod tests {
     fn reads_rows(
         cache: &OpenUsers,
         number: u8,
-        is_replica: bool,
+        fetched: Option<&'static str>,
         meanwhile: impl FnOnce(),
     ) -> bool {
         let (local, mut has_read) = (LocalDomain::from_certificate("eu".parse().unwrap()), false);
@@ -195,33 +245,40 @@ mod tests {
             has_read = true;
             Ok(Pinned::new(local.domain().clone(), UserRecord::default()))
         };
-        cache.find_or_read(&key(number), &local, || is_replica, read).unwrap();
+        let to_origin = |row: &'static str| RowOrigin::Fetched(vec![row.into()]);
+        let find_origin = || Some(fetched.map_or(RowOrigin::Replica, to_origin));
+        cache.find_or_read(&key(number), &local, find_origin, read).unwrap();
         has_read
     }
 
     #[test]
     fn a_user_is_read_again_after_a_change_even_if_it_came_during_the_read() {
         let cache = OpenUsers::default();
-        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(1))));
-        assert!(reads_rows(&cache, 1, true, || cache.forget_all()));
-        assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(2))));
-        assert!(!reads_rows(&cache, 1, true, || ()));
+        assert!(reads_rows(&cache, 1, None, || cache.forget_user(&key(1))));
+        assert!(reads_rows(&cache, 1, None, || cache.forget_all()));
+        assert!(reads_rows(&cache, 1, None, || cache.forget_user(&key(2))));
+        assert!(!reads_rows(&cache, 1, None, || ()));
         cache.forget_user(&key(1));
         assert_eq!(cache.count_bytes(), 0);
-        assert!(reads_rows(&cache, 1, true, || ()));
+        assert!(reads_rows(&cache, 1, None, || ()));
     }
 
     #[test]
-    fn the_rows_of_another_node_are_not_kept() {
+    fn a_user_of_another_node_is_kept_only_for_the_same_rows_and_not_for_long() {
         let cache = OpenUsers::default();
-        let reads = [false, true, false].map(|is_replica| reads_rows(&cache, 1, is_replica, || ()));
-        assert_eq!(reads, [true; 3]);
+        let origins = [Some("granted"), Some("granted"), Some("refused"), None, Some("refused")];
+        let reads = origins.map(|fetched| reads_rows(&cache, 1, fetched, || ()));
+        assert_eq!(reads, [true, false, true, true, true]);
+        reads_rows(&cache, 2, None, || ());
+        cache.forget_fetched();
+        assert_eq!(cache.count_bytes(), USER_BYTES);
+        assert!(!reads_rows(&cache, 2, None, || ()));
     }
 
     #[test]
     fn beyond_the_bound_the_user_who_asked_longest_ago_goes() {
         let cache = OpenUsers { bytes_max: 2 * USER_BYTES, ..OpenUsers::default() };
-        let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, true, || ()));
+        let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, None, || ()));
         assert_eq!(reads, [true, true, false, true, false, true]);
         assert_eq!(cache.count_bytes(), 2 * USER_BYTES);
     }

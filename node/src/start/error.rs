@@ -33,6 +33,14 @@ pub enum StartError {
         /// The problem.
         problem: String,
     },
+    /// A restore has made another number of users groups than the settings have.
+    #[error("users_groups is {configured}, and the data has {stored}: set it to {stored}")]
+    DividedGroups {
+        /// The setting.
+        configured: u16,
+        /// The number that the restore has made.
+        stored: u32,
+    },
     /// A file of the process's identity can't be used.
     #[error(transparent)]
     File(#[from] FileError),
@@ -150,6 +158,7 @@ impl StartError {
             Self::Group(error) => error.kind(),
             Self::Buffer(error) => error.kind(),
             Self::Owners { .. }
+            | Self::DividedGroups { .. }
             | Self::WrongRole(_)
             | Self::UnknownDomain(_)
             | Self::WrongKeys { .. } => ErrorKind::Invalid,

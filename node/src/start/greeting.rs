@@ -20,6 +20,7 @@ impl StartContext<'_> {
         raft_id: RaftId,
         groups: RaftGroups,
         control: Arc<ControlState>,
+        statuses: Arc<PeerStatuses>,
     ) -> HelloBuilder {
         let (addresses, clock) = (self.addresses.clone(), Arc::clone(&self.environment.clock));
         let (machine, domain) = (Arc::clone(&self.machine), self.identity.domain.clone());
@@ -29,6 +30,11 @@ impl StartContext<'_> {
             let begun =
                 groups.iter().filter(|group| group.reader().applied_state().last_applied.is_some());
             let begun = begun.map(|group| group.id().to_string());
+            let ledger = Some(view.shared_ledger.head());
+            // All addresses in each hello would grow with the cube of the nodes. Those of the peer's own domain always
+            // go: it may have been wiped since its last hello, and must not found a group that they hold.
+            let is_informed = view.shared_ledger.position() > 0
+                && statuses.read_hello(peer, |hello, _| hello.ledger == ledger) == Some(true);
             let for_all = Hello {
                 format: 1,
                 raft_id,
@@ -37,13 +43,14 @@ impl StartContext<'_> {
                 groups: begun.chain(machine.stays.list_left_groups()).collect(),
                 clock_ms: clock().0,
                 cluster_version: log_version.number(),
-                ledger: Some(view.shared_ledger.head()),
+                ledger,
                 cluster_id: view.cluster_id,
                 holds_upgrade: machine.upgrade.is_held(),
                 retired_ids: view.ledger.retired_ids(peer).collect(),
                 peer_addresses: view
                     .nodes
                     .iter()
+                    .filter(|(node, _)| !is_informed || node.domain == peer.domain)
                     .map(|(node, record)| (node.to_string(), record.peer_address.to_string()))
                     .collect(),
                 ..Hello::default()

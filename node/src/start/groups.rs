@@ -120,7 +120,12 @@ impl StartContext<'_> {
         }
         self.machine.upkeep.load_clean_mark();
         let (groups, raft_id) = (host.groups.clone(), host.store.data_dir().raft_id());
-        let hello = self.build_hello(raft_id, groups.clone(), Arc::clone(&derived.control));
+        let hello = self.build_hello(
+            raft_id,
+            groups.clone(),
+            Arc::clone(&derived.control),
+            Arc::clone(&statuses),
+        );
         let incoming = self.build_rpc_handler(&derived, &groups, &statuses, Arc::clone(&hello));
         self.mesh.serve(incoming.clone());
         let components = self.build_components(secret, verifier, derived, &groups, statuses)?;
@@ -241,7 +246,9 @@ impl StartContext<'_> {
         let mut opened = Vec::new();
         for id in self.config.list_groups(&self.identity.domain) {
             if !self.machine.stays.last_stay(&id).has_ended {
-                opened.push(host.open_files(id).await?);
+                let group = host.open_files(id).await?;
+                group.check_lineage(self.config.users_groups)?;
+                opened.push(group);
             }
         }
         if let LogDriver::Simulated(pace) = &self.environment.log_driver {

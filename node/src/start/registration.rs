@@ -14,14 +14,18 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::PackFile;
 use bailiwick_ledger::{DomainRecord, LedgerRefusal, NodeRecord, OWNERS_FILE, OwnersFile};
 use bailiwick_net::{ProcessIdentity, TrustBundle};
+use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::crypto::DomainSecret;
+use bailiwick_node_users::read::{UserReadError, read_lineage};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{FirstStaff, PutDomain, PutPack, RegisterNode, SetClusterVersion};
+use bailiwick_proto::store::{
+    FirstStaff, LineageRow, PutDomain, PutPack, RegisterNode, SetClusterVersion,
+};
 use bailiwick_raft::types::LogVersion;
 use sha2::{Digest as _, Sha256};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::pack_files::read_pack_files;
 use super::{AdvertisedAddresses, NodeComponents, NodeCore, StartError};
@@ -35,6 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// A member that can't catch up in this time may have been replaced, so it registers again.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+const DIVISION_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The statements that a node makes from its files.
 pub(super) struct NodeRegistration {
@@ -69,6 +74,7 @@ impl NodeRegistration {
                 users_groups: config.users_groups.into(),
                 edge: config.edge_url.clone().unwrap_or_default(),
                 row_key_check: check.finalize().to_vec(),
+                is_divided: false,
             },
             first_staff: owners.domains.get(&identity.domain).map(|own| own.to_statement()),
             policies_dir: config.policies_dir.clone(),
@@ -83,11 +89,14 @@ impl NodeRegistration {
 
     /// Makes the statements. A node that would look for users in other places than its peers do ends.
     pub(super) fn run(
-        self,
+        mut self,
         core: &NodeCore,
         addresses: &AdvertisedAddresses,
     ) -> impl Future<Output = ()> + use<> {
         let (parts, identity) = (Arc::clone(&core.components), &core.components.context.identity);
+        // No replica counts as served this early.
+        let mut replicas = parts.groups.iter().filter(|group| group.id().pinned_to().is_some());
+        self.settings.is_divided = replicas.any(|it| matches!(find_lineage(&it), Ok(Some(_))));
         let node = RegisterNode {
             name: identity.name.to_string(),
             domain: identity.domain.to_string(),
@@ -128,7 +137,7 @@ impl NodeRegistrar {
             }
         }
         if !(is_current && self.compare_settings()?) {
-            self.state(Content::Settings(self.plan.settings.clone())).await?;
+            self.state_settings(has_state).await?;
         }
         let registered =
             self.parts.control.view().nodes.get(&self.parts.context.identity.node_id()).cloned();
@@ -136,10 +145,25 @@ impl NodeRegistrar {
             self.state(Content::Node(self.node.clone())).await?;
         }
         self.catch_up().await;
+        self.compare_settings()?;
         self.name_cluster().await;
         self.state_packs().await;
         self.state_first_keys().await;
         self.cluster.has_stated_packs.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// An empty node may have started beside the restored one that is about to state another number of groups.
+    async fn state_settings(&self, has_state: bool) -> Result<(), Failure> {
+        let began = Instant::now();
+        while let Err(failure) = self.state(Content::Settings(self.plan.settings.clone())).await {
+            let may_wait = !has_state && failure.message.contains("users_groups");
+            if !may_wait || began.elapsed() > DIVISION_WAIT_MAX {
+                return Err(failure);
+            }
+            tracing::warn!(%failure, "the node ends, unless a restore divides the groups now");
+            sleep(RETRY_INTERVAL).await;
+        }
         Ok(())
     }
 
@@ -183,9 +207,19 @@ impl NodeRegistrar {
     fn compare_settings(&self) -> Result<bool, LedgerRefusal> {
         let (domain, own) = DomainRecord::from_proto(&self.plan.settings)?;
         let view = self.parts.control.view();
-        view.domains
-            .get(&domain)
-            .map_or(Ok(false), |stored| stored.check_successor(&own).map(|()| *stored == own))
+        let is_undivided = |it: Arc<RaftGroup>| {
+            it.reader().applied_state().last_applied.is_some()
+                && matches!(find_lineage(&it), Ok(None))
+        };
+        if !view.ledger.list_former_groups(&domain).is_empty()
+            && self.parts.groups.users_groups().any(is_undivided)
+        {
+            return Err(LedgerRefusal::Conflict(
+                "this node's users are from before `restore --groups`: wipe its data directory, or restore it with --groups".into(),
+            ));
+        }
+        let Some(stored) = view.domains.get(&domain) else { return Ok(false) };
+        stored.check_successor(&self.plan.settings).map(|()| *stored == own)
     }
 
     async fn catch_up(&self) {
@@ -291,6 +325,10 @@ impl NodeRegistrar {
     async fn commit(&self, change: Change) -> Result<u64, Failure> {
         self.parts.control_client.commit_with_retries(change).await
     }
+}
+
+fn find_lineage(group: &RaftGroup) -> Result<Option<LineageRow>, UserReadError> {
+    read_lineage(&group.reader().clone().into())
 }
 
 fn warn_of_pack(file: &PackFile, failure: &Failure) {

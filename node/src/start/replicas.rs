@@ -35,6 +35,22 @@ pub(crate) struct OpenedGroup {
     pub(crate) machine: GroupStateMachine,
 }
 
+impl OpenedGroup {
+    /// Checks that the node looks for users where a restore has put them. The ledger may not know of that yet.
+    pub(super) fn check_lineage(&self, configured: u16) -> Result<(), StartError> {
+        if self.id.pinned_to().is_none() {
+            return Ok(());
+        }
+        let lineage = users::read::read_lineage(&self.machine.reader().into());
+        match lineage.map_err(|error| raft_error(&self.id, &error))? {
+            Some(lineage) if lineage.groups != u32::from(configured) => {
+                Err(StartError::DividedGroups { configured, stored: lineage.groups })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// The log and the store that all replicas of a node share, and all else that a replica needs.
 pub(super) struct ReplicaHost {
     pub(super) groups: RaftGroups,

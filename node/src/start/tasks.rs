@@ -66,7 +66,7 @@ impl NodeCore {
         let (statuses, environment) =
             (Arc::clone(&parts.peer_statuses), running.host.environment.clone());
         let disk = Arc::clone(&parts.machine.disk_history);
-        tasks.spawn_cancellable("marks", disk.maintain(statuses, environment, tasks.clone()));
+        tasks.spawn_cancellable("marks", disk.maintain_marks(statuses, environment, tasks.clone()));
         self.start_group_tasks(config, seeds);
         self.start_upkeep_tasks();
         tasks.spawn_cancellable("register", registration.run(self, addresses));
@@ -141,6 +141,8 @@ impl NodeCore {
         tasks.spawn_cancellable("deadlines", upkeep().watch_deadlines());
         let users = Arc::clone(&services.users);
         tasks.spawn_cancellable("heads", async move { users.decisions.maintain_heads().await });
+        let open_users = Arc::clone(&parts.users.shards().open_users);
+        tasks.spawn_cancellable("open users", open_users.expire_fetched());
         tasks.spawn_cancellable("bounds", Arc::clone(&services.audit).watch_bounds());
         if let Some(backup) = &upkeep().backup {
             tasks.spawn_cancellable("backup of files", Arc::clone(backup).maintain_files());

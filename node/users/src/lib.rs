@@ -13,6 +13,7 @@ pub(crate) mod commands;
 pub mod consent_receipt;
 pub mod crypto;
 pub mod decision_log;
+pub mod division;
 pub mod event_buffer;
 mod failures;
 #[cfg(feature = "fuzzing")]

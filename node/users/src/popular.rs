@@ -80,8 +80,8 @@ fn add_counters<'a>(
         let sum = |count: fn(&ItemCounter) -> u32| {
             counters.clone().map(count).fold(0, u32::saturating_add)
         };
-        let together =
-            count_proven_users(sum(|it| it.linked), sum(|it| it.counted), sum(|it| it.joint));
+        let counted = sum(|it| it.counted).max(sum(|it| it.former));
+        let together = count_proven_users(sum(|it| it.linked), counted, sum(|it| it.joint));
         let users = u64::from(together.max(sum(|it| it.linked.max(it.counted))));
         let weight = counters.map(|counter| counter.weight * decayed(today - counter.day)).sum();
         (users >= k_min.into()).then(|| (item.clone(), users, weight))
@@ -120,10 +120,11 @@ struct PopularityRanking {
 
 #[derive(Clone, Copy, PartialEq)]
 struct ItemCounter {
-    /// The largest of the next three numbers.
+    /// The largest of the next four numbers.
     user_count: u32,
     linked: u32,
     counted: u32,
+    former: u32,
     joint: u32,
     weight: f64,
     day: i64,
@@ -136,8 +137,9 @@ struct PopularityRank(i64);
 impl ItemCounter {
     fn from_row(row: &CounterRow) -> Self {
         let (linked, counted, joint) = (row.people, row.day_best, row.joint_people);
-        let (user_count, day) = (linked.max(counted).max(joint), row.at_ms.div_euclid(DAY_MS));
-        Self { user_count, linked, counted, joint, weight: row.weight, day }
+        let (former, day) = (row.former_best, row.at_ms.div_euclid(DAY_MS));
+        let user_count = linked.max(counted).max(former).max(joint);
+        Self { user_count, linked, counted, former, joint, weight: row.weight, day }
     }
 
     /// Returns `-(log2 w + day / 30)` in millionths. A weight of a later day ranks higher, because it has

@@ -18,7 +18,8 @@ use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::ParseEnumError;
 use bailiwick_proto::store::{
-    self, InterestsRow, KeyRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow, UserRole, WrappedKey,
+    self, InterestsRow, KeyRow, LineageRow, ProfileRow, SaltRow, SlicesRow, TombstoneRow, UserRole,
+    WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -308,11 +309,42 @@ pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
     let [_, key_row, ..] =
         [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices, Kind::Merged].map(get);
-    let has_no_head = |row: Bytes| decode_row(&row).is_ok_and(|row: KeyRow| row.head.is_none());
-    if key_row.is_ok_and(|row| row.is_some_and(has_no_head)) {
+    if key_row.is_ok_and(|row| row.is_some_and(|row| has_no_head(&row))) {
         let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
     }
     let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
+}
+
+/// Returns the sealed rows of which [`read_user`] makes its record. Equal rows give an equal record. `None` for a user
+/// from before log version 10, whose record has further rows.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_sealed_rows(
+    reader: &RowReader,
+    user: &UserKey,
+) -> Result<Option<Vec<Bytes>>, UserReadError> {
+    let get = |kind: UsersRowKind| reader.get(&kind.user_row_key(user));
+    let mut rows = Vec::from_iter(get(UsersRowKind::Key)?);
+    if rows.iter().any(|row| has_no_head(row)) {
+        return Ok(None);
+    }
+    rows.extend(get(UsersRowKind::Interests)?.into_iter().chain(get(UsersRowKind::Slices)?));
+    let blocks = scan_all(reader, &UsersRowKind::Blocks.user_row_key(user))?;
+    rows.extend(blocks.into_iter().map(|(_, value)| value));
+    Ok(Some(rows))
+}
+
+fn has_no_head(key_row: &[u8]) -> bool {
+    decode_row(key_row).is_ok_and(|row: KeyRow| row.head.is_none())
+}
+
+/// Reads the descent of a group. `None` unless a restore has divided the domain's groups.
+///
+/// # Errors
+/// [`UserReadError`].
+pub fn read_lineage(reader: &RowReader) -> Result<Option<LineageRow>, UserReadError> {
+    Ok(reader.get(&UsersRowKind::Lineage.prefix())?.map(|row| decode_row(&row)).transpose()?)
 }
 
 /// Reads the user's wrapped data key, if there is one.

@@ -37,10 +37,14 @@ pub(crate) fn test_builder(cipher: Arc<RowCipher>) -> CommandBuilder {
     CommandBuilder::with_entropy(cipher, Box::new(SeededBytes::next_stream()))
 }
 
+/// Returns the secret of the tests' domain.
+pub(crate) fn test_secret() -> DomainSecret {
+    DomainSecret::new(&SecretKey::new([2; 32]))
+}
+
 /// Returns the key of a user in the tests' domain.
 pub(crate) fn test_user_key(subject: &str) -> UserKey {
-    let secret = DomainSecret::new(&SecretKey::new([2; 32]));
-    secret.user_key(&"https://id".parse().unwrap(), &subject.parse().unwrap())
+    test_secret().user_key(&"https://id".parse().unwrap(), &subject.parse().unwrap())
 }
 
 /// Returns an event at [`NOW`].

@@ -780,6 +780,9 @@ pub struct RestoreOrder {
     /// Goes on without the objects that are damaged.
     #[prost(bool, tag = "4")]
     pub skips_damage: bool,
+    /// Divides the backup's users groups into this many.
+    #[prost(uint32, optional, tag = "5")]
+    pub groups: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

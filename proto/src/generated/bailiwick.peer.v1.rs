@@ -33,7 +33,8 @@ pub struct Hello {
     /// The Raft ids that the receiver's name had earlier, as far as the sender knows.
     #[prost(uint64, repeated, tag = "11")]
     pub retired_ids: ::prost::alloc::vec::Vec<u64>,
-    /// The address of each registered node, by domain/name. So one seed leads a new node to the leader.
+    /// The address of each registered node, by domain/name. So one seed leads a new node to the leader. A receiver
+    /// with the same ledger gets only those of its own domain.
     #[prost(btree_map = "string, string", tag = "16")]
     pub peer_addresses: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

@@ -272,7 +272,7 @@ pub struct RegisterNode {
 pub struct PutDomain {
     #[prost(string, tag = "1")]
     pub domain: ::prost::alloc::string::String,
-    /// The number of users groups. It is fixed when the domain is created.
+    /// The number of users groups. Only a restore changes it.
     #[prost(uint32, tag = "2")]
     pub users_groups: u32,
     #[prost(string, tag = "3")]
@@ -280,6 +280,9 @@ pub struct PutDomain {
     /// A value derived from `row.key`. It shows whether two nodes have the same key.
     #[prost(bytes = "vec", tag = "4")]
     pub row_key_check: ::prost::alloc::vec::Vec<u8>,
+    /// True if a restore has divided the domain's groups into `users_groups`. From log version 13 on.
+    #[prost(bool, tag = "5")]
+    pub is_divided: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetClusterVersion {
@@ -2000,6 +2003,25 @@ pub struct CounterRow {
     /// The largest number of distinct buyers in one call of an import, linked or not. From log version 13 on.
     #[prost(uint32, tag = "10")]
     pub joint_people: u32,
+    /// The `day_best` of the time before the group was divided. Its users now count in several groups, so it is never added
+    /// to their `day_best`. From log version 13 on.
+    #[prost(uint32, tag = "11")]
+    pub former_best: u32,
+}
+/// The descent of a users group that a restore has divided. From log version 13 on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LineageRow {
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+    /// The number of the domain's users groups.
+    #[prost(uint32, tag = "2")]
+    pub groups: u32,
+    /// The numbers that it has had before, the oldest first.
+    #[prost(uint32, repeated, tag = "3")]
+    pub former_groups: ::prost::alloc::vec::Vec<u32>,
+    /// All entries from before the last division have a lower index.
+    #[prost(uint64, tag = "4")]
+    pub first_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaltRow {

@@ -100,6 +100,8 @@ impl LogVersion {
     pub const MOVED_CASES: Self = Self(13);
     /// Later receipt keys of a domain, and new data keys of its users.
     pub const NEW_KEYS: Self = Self(13);
+    /// Users groups that a restore has divided.
+    pub const DIVIDED_GROUPS: Self = Self(13);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(13);

@@ -119,6 +119,9 @@ pub(super) fn find_later_version(
             return Some((LogVersion::NEW_KEYS, "new keys"));
         }
         Content::Machine(_) => return Some(machines),
+        Content::Settings(settings) if settings.is_divided => {
+            return Some((LogVersion::DIVIDED_GROUPS, "divided groups"));
+        }
         Content::SettleStatement(_) => {
             return Some((LogVersion::DOMAIN_ORDER, "statements in a domain's own order"));
         }

@@ -28,10 +28,13 @@ const RECENT_HELLO_MS: i64 = 4500;
 /// Builds this node's hello for a peer.
 pub type HelloBuilder = Arc<dyn Fn(&NodeId) -> Hello + Send + Sync>;
 
-/// The latest hello of each peer, with the peer's location and the time of arrival.
+/// A hello, with the peer's location and the time of arrival.
+type ReceivedHello = (NodeLocation, Arc<Hello>, UnixMillis);
+
+/// The latest hello of each peer.
 #[derive(Default)]
 pub struct PeerStatuses {
-    peers: Mutex<BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)>>,
+    peers: Mutex<BTreeMap<NodeId, ReceivedHello>>,
     /// Wakes the leaders of groups when a peer is ready to receive one.
     pub(super) stays_changed: Notify,
 }
@@ -43,7 +46,7 @@ impl PeerStatuses {
         if peers.get(&site.node_id()).is_none_or(|(_, before, _)| before.stays != hello.stays) {
             self.stays_changed.notify_waiters();
         }
-        peers.insert(site.node_id(), (site, hello, now));
+        peers.insert(site.node_id(), (site, hello.into(), now));
     }
 
     /// Returns the peers for whose latest hello `read` has a value, each with that value.
@@ -57,7 +60,7 @@ impl PeerStatuses {
 
     /// Returns the latest hello of each peer.
     #[must_use]
-    pub fn latest_hellos(&self) -> BTreeMap<NodeId, (NodeLocation, Hello, UnixMillis)> {
+    pub fn latest_hellos(&self) -> BTreeMap<NodeId, ReceivedHello> {
         self.peers.lock().clone()
     }
 

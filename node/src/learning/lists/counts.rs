@@ -23,6 +23,7 @@ struct CounterSum {
     users: u32,
     linked_users: u32,
     unlinked_users: u32,
+    former_users: u32,
     joint_users: u32,
     weight: f32,
 }
@@ -32,12 +33,14 @@ impl CounterSum {
         self.users += count.users;
         self.linked_users += count.linked_users;
         self.unlinked_users += count.unlinked_users;
+        self.former_users += count.former_users;
         self.joint_users += count.joint_users;
         self.weight += count.weight;
     }
 
     fn count_users(&self) -> u32 {
-        self.users.max(count_proven_users(self.linked_users, self.unlinked_users, self.joint_users))
+        let unlinked_users = self.unlinked_users.max(self.former_users);
+        self.users.max(count_proven_users(self.linked_users, unlinked_users, self.joint_users))
     }
 }
 
@@ -67,8 +70,8 @@ impl CounterSums {
     fn to_orders(&self) -> OrderCounts {
         let to_pair = |(items, sum): (&[u32; 2], &CounterSum)| OrderPair {
             items: *items,
-            users: sum.users,
-            orders: (sum.weight.round() as u32).max(sum.users.min(1)),
+            users: sum.users.max(sum.former_users),
+            orders: (sum.weight.round() as u32).max(sum.users.max(sum.former_users).min(1)),
             joint_users: sum.joint_users,
         };
         OrderCounts {
@@ -104,10 +107,11 @@ impl DomainCounts {
         for (hashes, count) in groups.iter().flat_map(|group| &group.kinds) {
             by_kind.add_count(hashes.iter().map(|hash| kinds.get(hash).copied()), count);
         }
-        // A best seller with one buyer today does not rise. An event of yesterday counts half.
-        daily
-            .values_mut()
-            .for_each(|count| count.users = count.users.min((2.0 * count.recent) as u32));
+        for count in daily.values_mut() {
+            let former = by_item.singles.get(count.item as usize).map_or(0, |sum| sum.former_users);
+            // A best seller with one buyer today does not rise. An event of yesterday counts half.
+            count.users = count.users.max(former).min((2.0 * count.recent) as u32);
+        }
         Self {
             orders: by_item.to_orders(),
             item_weights: by_item.singles.iter().map(|sum| sum.weight).collect(),

@@ -43,7 +43,7 @@ impl ClusterService {
     pub fn find_problems(&self) -> Vec<NodeProblem> {
         let mut found = self.machine.find_problems();
         let hellos = self.peer_statuses.latest_hellos();
-        let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, hello)));
+        let hellos = Vec::from_iter(hellos.iter().map(|(peer, (_, hello, _))| (peer, &**hello)));
         found.extend(self.find_identity_problem());
         found.extend(self.find_other_cluster(&hellos));
         for (peer, hello) in hellos.iter().filter(|(peer, _)| peer.domain == *self.context.domain())

@@ -165,6 +165,20 @@ impl ErasureService {
         Ok(progress.map(|progress| LocatedErasure { shard, receipt, progress }))
     }
 
+    /// Looks for an erasure in all groups.
+    pub(super) async fn search_erasure(
+        &self,
+        receipt: [u8; 32],
+    ) -> Result<Option<LocatedErasure>, Failure> {
+        for shard in self.users.shards.list_confirmed(self.context.time_limits.read_timeout).await?
+        {
+            if let Some(erasure) = self.locate_erasure(shard, receipt).await? {
+                return Ok(Some(erasure));
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads the erasures of the person's other ids. One whose row has expired was done long ago.
     pub(super) async fn list_linked(
         &self,
@@ -177,7 +191,12 @@ impl ErasureService {
                 continue;
             };
             shard.group.read_barrier(self.context.time_limits.read_timeout).await?;
-            found.extend(self.locate_erasure(shard, receipt).await?);
+            let ledger = self.context.policy.read_ledger();
+            let was_divided = !ledger.list_former_groups(self.context.domain()).is_empty();
+            match self.locate_erasure(shard, receipt).await? {
+                None if was_divided => found.extend(self.search_erasure(receipt).await?),
+                located => found.extend(located),
+            }
         }
         Ok(found)
     }

@@ -336,6 +336,7 @@ impl ErasureService {
         let shard = shard
             .ok_or_else(|| Failure::new(ErrorKind::NotFound, "this domain has no such group"))?;
         let (id, erased) = (shard.group.id(), UnixMillis(request.erased_ms));
+        self.users.shards.open_users.forget_fetched();
         let rows =
             self.users.shards.groups.get(id).map(|group| RowReader::from(group.reader().clone()));
         Ok(ErasureAnswer {

@@ -227,19 +227,13 @@ impl ErasureService {
         &self,
         request: &SliceFilesRequest,
     ) -> Result<SliceFilesAnswer, Failure> {
-        let receipt = parse_receipt_hash(&request.receipt)?;
-        for shard in self.users.shards.list_confirmed(self.context.time_limits.read_timeout).await?
-        {
-            if let Some(erasure) = self.locate_erasure(shard, receipt).await? {
-                let mut all = self.list_linked(&erasure.progress).await?;
-                all.push(erasure);
-                return Ok(SliceFilesAnswer {
-                    is_clean: self.are_all_done(&all).await,
-                    is_unknown: false,
-                });
-            }
-        }
-        Ok(SliceFilesAnswer { is_clean: false, is_unknown: true })
+        let Some(erasure) = self.search_erasure(parse_receipt_hash(&request.receipt)?).await?
+        else {
+            return Ok(SliceFilesAnswer { is_clean: false, is_unknown: true });
+        };
+        let mut all = self.list_linked(&erasure.progress).await?;
+        all.push(erasure);
+        Ok(SliceFilesAnswer { is_clean: self.are_all_done(&all).await, is_unknown: false })
     }
 
     /// Erases this domain's slice of the token's user, on request of the user's home.

@@ -27,7 +27,7 @@ impl EventService {
             let Some((id, label)) = opened else {
                 continue;
             };
-            by_group.entry(self.choose_group(&id)).or_default().push(RevenueChange {
+            by_group.entry(self.choose_group(&id, &label)).or_default().push(RevenueChange {
                 label: Some(label),
                 sale: event.sale.clone(),
                 is_refund,

@@ -123,9 +123,13 @@ impl EventService {
         u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default()
     }
 
-    /// Returns the number of the group that has the marks of a list.
-    pub(super) fn choose_group(&self, id: &[u8; 16]) -> usize {
-        usize::from(id[0]) % self.users.shards.parts.len()
+    /// Returns the number of the group that has the marks and the revenue of a list. A division leaves both with the
+    /// parent, so a refund must find its purchase by the number of groups on the list's day.
+    pub(super) fn choose_group(&self, id: &[u8; 16], label: &ListLabel) -> usize {
+        let ledger = self.context.policy.read_ledger();
+        let mut former = ledger.list_former_groups(self.context.domain()).iter();
+        let former = former.find(|former| i64::from(label.day) * DAY_MS <= former.until.0);
+        usize::from(id[0]) % former.map_or(self.users.shards.parts.len(), |it| it.count.into())
     }
 
     /// Returns the id and the label of a list whose reactions still count.
@@ -159,7 +163,7 @@ impl EventService {
         let item = item
             .filter(|item| catalog.find_row(item).is_some())
             .ok_or(("item", "is not in the catalog"))?;
-        let group = self.choose_group(&id);
+        let group = self.choose_group(&id, &label);
         let list_mark = [&id, &[kind as u8][..]].concat();
         let mark = [&list_mark, item.as_str().as_bytes()].concat();
         let (counts, people) = (kind.to_counts(1).into(), Vec::new());

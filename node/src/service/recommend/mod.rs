@@ -264,7 +264,12 @@ impl RecommendService {
         let (notices, slate) = (list_notices(&request, &catalog, &ranking), ranking.items.iter());
         let shown = shown.with_items(slate.filter_map(|item| catalog.metadata(item.row)));
         let next_page = ranking.has_more.then(|| {
-            self.context.keys.cluster.current().pages.seal_token(&shown, caller.user_identity())
+            self.context
+                .keys
+                .cluster
+                .current_keys()
+                .pages
+                .seal_token(&shown, caller.user_identity())
         });
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };

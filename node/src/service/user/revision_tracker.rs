@@ -40,7 +40,7 @@ impl RevisionTracker {
         let incarnation = self.incarnation();
         self.keys
             .cluster
-            .current()
+            .current_keys()
             .revisions
             .mint_revision(&GroupRevision { group: group.clone(), log_index, incarnation })
             .ok()

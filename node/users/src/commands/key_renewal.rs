@@ -1,13 +1,13 @@
 //! Gives users new data keys. A thief of a node knows the former ones, and the epoch key that wrapped them.
 
-use bailiwick_proto::store::{KeyRenewal, KeyRow, Sealed, SealedRow};
+use bailiwick_proto::store::{KeyRenewal, KeyRow};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::{note_refused_key, parse_user_key};
-use crate::crypto::{DataKey, SealContext, UserKey};
+use crate::crypto::UserKey;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandRefusal, skip_damaged};
-use crate::rows::row_cipher::decode_row;
+use crate::rows::resealing::RowResealer;
 use crate::rows::schema::UsersRowKind;
 
 /// After sealing this many rows, a command leaves the other users to the next one.
@@ -50,9 +50,10 @@ fn renew_key(
         return Err(CommandRefusal::malformed("there is no key").into());
     };
     let at = UsersRowKind::Key.user_row_key(user);
-    let keys = KeySuccession {
-        former: batch.cipher.unwrap_data_key(user, former)?,
-        new: batch.cipher.unwrap_data_key(user, wrapped)?,
+    let keys = RowResealer {
+        former_group: batch.cipher.group(),
+        former_key: &batch.cipher.unwrap_data_key(user, former)?,
+        key: &batch.cipher.unwrap_data_key(user, wrapped)?,
     };
     let head = row.head.map(|head| keys.seal_again(batch, &at, &head)).transpose()?;
     batch.put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head })?;
@@ -65,33 +66,4 @@ fn renew_key(
         }
     }
     Ok(sealed_rows)
-}
-
-struct KeySuccession {
-    former: DataKey,
-    new: DataKey,
-}
-
-impl KeySuccession {
-    fn rewrite_row(
-        &self,
-        batch: &mut CommandBatch<'_, '_>,
-        at: &[u8],
-        value: &[u8],
-    ) -> Result<(), ApplyError> {
-        let SealedRow { format, body } = decode_row(value)?;
-        let body = body.map(|body| self.seal_again(batch, at, &body)).transpose()?;
-        batch.put_plain(at.to_vec(), &SealedRow { format, body })
-    }
-
-    fn seal_again(
-        &self,
-        batch: &mut CommandBatch<'_, '_>,
-        at: &[u8],
-        sealed: &Sealed,
-    ) -> Result<Sealed, ApplyError> {
-        let plain =
-            self.former.open_row(&SealContext::for_row(batch.cipher.group(), at), sealed)?;
-        batch.seal_bytes(&self.new, at, &plain)
-    }
 }

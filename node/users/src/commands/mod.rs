@@ -17,4 +17,4 @@ pub(super) mod restored_part;
 mod tallies;
 mod undo;
 pub(super) mod user_events;
-mod user_writer;
+pub(crate) mod user_writer;

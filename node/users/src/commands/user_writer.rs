@@ -439,8 +439,20 @@ impl UserWriter {
 }
 
 /// Deletes all rows of a user.
-pub(super) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
+pub(crate) fn delete_user(batch: &mut CommandBatch<'_, '_>, user: &UserKey) {
     for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable()) {
         batch.delete_prefix(&kind.user_row_key(user));
     }
+}
+
+/// Takes a user out of the items' counters. Returns each item that counted the user, with the day of that count.
+pub(crate) fn withdraw_counts(
+    batch: &mut CommandBatch<'_, '_>,
+    user: &UserKey,
+) -> Result<Vec<(String, u32)>, ApplyError> {
+    let Some(writer) = UserWriter::open(batch, user)? else { return Ok(Vec::new()) };
+    writer.update_counters(batch, &BTreeMap::new())?;
+    let of_rows = event_rows::uncount_events(batch, &writer, usize::MAX)?.into_iter();
+    let of_rows = of_rows.filter_map(|(event, day)| Some((event.item.to_string(), day?)));
+    Ok(writer.head.into_iter().flat_map(|head| head.counted_days).chain(of_rows).collect())
 }

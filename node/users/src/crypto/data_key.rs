@@ -64,7 +64,7 @@ impl DataKey {
         Self { secret, inherited: None }
     }
 
-    /// Generates a key that seals anew, and makes the same hashes as this one.
+    /// Generates a key that seals differently, and makes the same hashes as this one.
     pub(crate) fn generate_successor(
         &self,
         entropy: &dyn EntropySource,

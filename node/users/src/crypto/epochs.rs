@@ -34,6 +34,17 @@ pub trait KeyRing: Send + Sync {
     /// [`SealError::DecryptionFailed`] when the wrapped key belongs to another context or is damaged.
     fn unwrap_key(&self, wrapped: &WrappedKey, context: &SealContext)
     -> Result<DataKey, SealError>;
+
+    /// Wraps a data key for another context. Its epoch stays, so a key that is due for renewal stays due.
+    ///
+    /// # Errors
+    /// As [`KeyRing::unwrap_key`].
+    fn rewrap_key(
+        &self,
+        wrapped: &WrappedKey,
+        from: &SealContext,
+        to: &SealContext,
+    ) -> Result<WrappedKey, SealError>;
 }
 
 /// The key-encryption keys of this node by epoch, held in memory. It may get further ones while the node runs.
@@ -101,6 +112,23 @@ impl KekRing {
         self.epochs.read().iter().map(|(epoch, key)| (*epoch, key.check_value.to_vec())).collect()
     }
 
+    fn wrap_under_epoch(
+        &self,
+        number: u32,
+        key: &DataKey,
+        context: &SealContext,
+    ) -> Result<WrappedKey, SealError> {
+        let epoch = self.require_epoch(number)?;
+        let nonce = random_bytes(self.entropy.as_ref())?;
+        let sealed = seal_bytes(&epoch.wrapping_key, nonce, context, &key.to_bytes())?;
+        Ok(WrappedKey {
+            epoch: number,
+            nonce: sealed.nonce,
+            sealed: sealed.sealed,
+            check: epoch.check_value.to_vec(),
+        })
+    }
+
     fn require_epoch(&self, epoch: u32) -> Result<EpochKek, SealError> {
         let found = self.epochs.read().get(&epoch).cloned();
         found.ok_or_else(|| SealError::UnknownEpoch { epoch, newest: self.newest_epoch() })
@@ -117,16 +145,16 @@ impl KeyRing for KekRing {
     }
 
     fn wrap_key(&self, key: &DataKey, context: &SealContext) -> Result<WrappedKey, SealError> {
-        let number = self.current_epoch();
-        let epoch = self.require_epoch(number)?;
-        let nonce = random_bytes(self.entropy.as_ref())?;
-        let sealed = seal_bytes(&epoch.wrapping_key, nonce, context, &key.to_bytes())?;
-        Ok(WrappedKey {
-            epoch: number,
-            nonce: sealed.nonce,
-            sealed: sealed.sealed,
-            check: epoch.check_value.to_vec(),
-        })
+        self.wrap_under_epoch(self.current_epoch(), key, context)
+    }
+
+    fn rewrap_key(
+        &self,
+        wrapped: &WrappedKey,
+        from: &SealContext,
+        to: &SealContext,
+    ) -> Result<WrappedKey, SealError> {
+        self.wrap_under_epoch(wrapped.epoch, &self.unwrap_key(wrapped, from)?, to)
     }
 
     fn unwrap_key(

@@ -21,6 +21,8 @@ pub struct GroupCount {
     pub joint_users: u32,
     /// The users of aggregate events who are proven to be different.
     pub unlinked_users: u32,
+    /// The same for the time before the group was divided. They may be the same people.
+    pub former_users: u32,
     /// The number of events, halved every 30 days.
     pub weight: f32,
     /// The number of aggregate events, halved for each day before `recent_day`.
@@ -64,6 +66,7 @@ fn read_counters<K>(
             linked_users: row.people,
             joint_users: row.joint_people,
             unlinked_users: row.day_best,
+            former_users: row.former_best,
             weight: row.weight as f32,
             recent: row.recent as f32,
             recent_day: UnixMillis(i64::from(row.recent_day) * DAY_MS),

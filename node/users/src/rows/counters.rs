@@ -117,7 +117,7 @@ pub(crate) fn uncount_user(
     row.people = row.people.saturating_sub(1);
     let days = row.at_ms.div_euclid(DAY_MS) - i64::from(day);
     row.weight = (row.weight - decayed(days)).max(0.0);
-    if row.people == 0 && row.day_best == 0 {
+    if row.people == 0 && row.day_best == 0 && row.former_best == 0 {
         batch.delete(key);
         return Ok(());
     }

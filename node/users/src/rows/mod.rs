@@ -11,6 +11,7 @@ pub(super) mod head;
 pub(super) mod outcome;
 mod packed_texts;
 pub(super) mod profile;
+pub(crate) mod resealing;
 pub(super) mod row_cipher;
 pub mod schema;
 pub(crate) mod tally;

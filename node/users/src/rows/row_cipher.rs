@@ -66,7 +66,7 @@ impl RowCipher {
     }
 
     /// Returns the seal context of a user's wrapped key.
-    fn key_context(&self, user: &UserKey) -> SealContext {
+    pub(crate) fn key_context(&self, user: &UserKey) -> SealContext {
         SealContext::for_row(&self.group, &UsersRowKind::Key.user_row_key(user))
     }
 
@@ -81,7 +81,7 @@ impl RowCipher {
     }
 
     /// Returns the seal context of the key for the marks of a user's erased event ids.
-    fn marks_context(&self, user: &UserKey) -> SealContext {
+    pub(crate) fn marks_context(&self, user: &UserKey) -> SealContext {
         SealContext::new(&self.group, "erased marks", user.as_bytes())
     }
 
@@ -146,6 +146,16 @@ impl RowCipher {
     /// Unwraps a day's salt.
     pub(crate) fn unwrap_salt(&self, day: u32, wrapped: &WrappedKey) -> Result<DataKey, SealError> {
         self.key_ring.unwrap_key(wrapped, &self.day_context(day))
+    }
+
+    /// Wraps a key of this group for `heir`. `context_of` returns the key's context in either group.
+    pub(crate) fn rewrap_key(
+        &self,
+        heir: &Self,
+        wrapped: &WrappedKey,
+        context_of: impl Fn(&Self) -> SealContext,
+    ) -> Result<WrappedKey, SealError> {
+        self.key_ring.rewrap_key(wrapped, &context_of(self), &context_of(heir))
     }
 
     /// Returns the wrapped key in a key row.

@@ -94,11 +94,13 @@ pub enum UsersRowKind {
     OrderSpan = b'S',
     /// day, `ListLabel` -> `RevenueRow`, in plain text: it adds up purchases, and names no user.
     Revenue = b'R',
+    /// -> `LineageRow`, in plain text. Only groups that a restore has divided have it.
+    Lineage = b'L',
 }
 
 impl UsersRowKind {
     /// All kinds.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::Key,
         Self::Consent,
         Self::Facts,
@@ -128,6 +130,7 @@ impl UsersRowKind {
         Self::OrderMark,
         Self::OrderSpan,
         Self::Revenue,
+        Self::Lineage,
     ];
 
     /// Returns whether rows of this kind belong to a user and are deleted when the user is erased.
@@ -162,6 +165,7 @@ impl UsersRowKind {
             | Self::OrderMark
             | Self::OrderSpan
             | Self::Revenue
+            | Self::Lineage
             | Self::Scan => false,
         }
     }
@@ -313,6 +317,7 @@ roots! {
     OrderMarkRow: "the mark of an order",
     OrderSpanRow: "the span of orders",
     RevenueRow: "a cell of revenue",
+    LineageRow: "the row of the lineage",
 }
 
 /// Returns whether a row that belongs to no living user is past its time.

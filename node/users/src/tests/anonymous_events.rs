@@ -5,7 +5,7 @@ use bailiwick_raft::types::LogVersion;
 
 use super::*;
 
-fn aggregate(
+pub(super) fn aggregate(
     replica: &mut UsersReplica,
     subject: &str,
     events: &[UserEvent],

@@ -19,6 +19,7 @@ use super::*;
 use crate::crypto::SealError;
 
 mod anonymous_events;
+mod division;
 mod erasure;
 mod key_renewal;
 mod log_versions;

@@ -1,0 +1,186 @@
+//! The numbers of users groups in a restore, and the division of the backup's groups into more.
+
+use std::sync::Arc;
+
+use bailiwick_core::ids::{DomainId, GroupId};
+use bailiwick_ledger::Ledger;
+use bailiwick_node_users::RowCipher;
+use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
+use bailiwick_node_users::division::GroupDivision;
+use bailiwick_node_users::schema::FORMAT;
+use bailiwick_proto::store::LineageRow;
+use bailiwick_raft::store::StateStore;
+use bailiwick_raft::store::group::AppliedUpdate;
+use bailiwick_raft::store::machine::StateView;
+
+use super::BackupError;
+
+/// The number of users groups in a backup, and in the node that is restored from it.
+pub(super) struct GroupLayout {
+    domain: DomainId,
+    stored: u16,
+    wanted: u16,
+    /// True if the operator has asked for `wanted`. Otherwise it is only the node's setting.
+    may_divide: bool,
+}
+
+impl GroupLayout {
+    pub(super) fn new(
+        domain: &DomainId,
+        stored: &[GroupId],
+        configured: u16,
+        ordered: Option<u32>,
+    ) -> Self {
+        let ends = stored.iter().filter_map(|group| match group {
+            GroupId::Users { number, .. } => Some(number.saturating_add(1)),
+            _ => None,
+        });
+        Self {
+            domain: domain.clone(),
+            stored: ends.max().unwrap_or(1),
+            wanted: ordered.map_or(configured, |count| count.try_into().unwrap_or_default()),
+            may_divide: ordered.is_some(),
+        }
+    }
+
+    pub(super) fn is_division(&self) -> bool {
+        self.stored != self.wanted
+    }
+
+    pub(super) fn list_stored(&self) -> Vec<GroupId> {
+        (0..self.stored).map(|number| self.name_group(number)).collect()
+    }
+
+    fn name_group(&self, number: u16) -> GroupId {
+        GroupId::Users { domain: self.domain.clone(), number }
+    }
+
+    /// Checks that no folder is missing by the backup's own ledger, and that the wanted number can be made.
+    pub(super) fn check_counts(&self, ledger: &Ledger) -> Result<(), BackupError> {
+        let Self { stored, wanted, .. } = *self;
+        let stated = ledger.domains().get(&self.domain).map_or(0, |it| it.users_groups);
+        // A divided domain may have been lost before the first backup of any users group.
+        let former = ledger.list_former_groups(&self.domain);
+        if stated > stored && former.iter().all(|former| former.count != stored) {
+            return Err(self.name_missing_group());
+        }
+        if stated > stored && !wanted.is_multiple_of(stated) {
+            let words =
+                format!("the domain has {stated} users groups by now: add --groups {stated}");
+            return Err(BackupError::other(words));
+        }
+        let mend = match (self.may_divide, wanted > 0 && wanted.is_multiple_of(stored)) {
+            (may_divide, true) if may_divide || stored == wanted => return Ok(()),
+            (true, _) => format!("--groups must be a multiple of {stored}"),
+            (false, true) => format!("set `users_groups` as it was, or add --groups {wanted}"),
+            (false, false) => "set `users_groups` as it was".to_owned(),
+        };
+        Err(BackupError::other(format!(
+            "the backup has {stored} users groups, not {wanted}: {mend}"
+        )))
+    }
+
+    /// Checks that a restored group is of the same division as the backup's first one. Groups are copied one by one, so
+    /// a backup that ended during a division has parents that lack users, or that have too many.
+    pub(super) fn check_lineage(
+        &self,
+        first: Option<&LineageRow>,
+        own: Option<&LineageRow>,
+    ) -> Result<(), BackupError> {
+        match [first, own].map(|lineage| lineage.map(|it| it.groups)) {
+            [first, own] if first != own => Err(BackupError::other(
+                "the backup ended before it had all groups of a division: restore the copy from before --groups",
+            )),
+            [Some(count), _] if count != u32::from(self.stored) => Err(self.name_missing_group()),
+            _ => Ok(()),
+        }
+    }
+
+    fn name_missing_group(&self) -> BackupError {
+        BackupError::damaged(&format!("{}/manifest", self.name_group(self.stored)), "is missing")
+    }
+
+    /// Returns the lineage of a group's heirs, whose logs begin at `first_index`.
+    pub(super) fn extend_lineage(&self, own: Option<LineageRow>, first_index: u64) -> LineageRow {
+        let mut former_groups = own.unwrap_or_default().former_groups;
+        former_groups.push(self.stored.into());
+        LineageRow { format: FORMAT, groups: self.wanted.into(), former_groups, first_index }
+    }
+
+    /// Moves the rows of a restored group to its heirs, and returns these. Blocks on the disk.
+    pub(super) fn divide_group(
+        &self,
+        store: &StateStore,
+        (ring, secret): (&Arc<dyn KeyRing>, &DomainSecret),
+        parent: &GroupId,
+        lineage: LineageRow,
+    ) -> Result<Vec<GroupId>, BackupError> {
+        let open_cipher =
+            |group| RowCipher::new(group, Arc::clone(ring)).map_err(BackupError::other);
+        let cipher = open_cipher(parent.clone())?;
+        let mut division = GroupDivision::new(&cipher, secret, lineage);
+        while division.is_unfinished() {
+            for (number, rows) in edit_rows(store, parent, |view| division.take_page(view))? {
+                let heir = open_cipher(self.name_group(number))?;
+                edit_rows(store, heir.group(), |view| division.give_rows(rows, &heir, view))?;
+            }
+        }
+        Ok(division.list_heirs().map(|number| self.name_group(number)).collect())
+    }
+}
+
+/// Changes a group's rows without an entry of its log. The restore's snapshot makes that last.
+fn edit_rows<T: Default>(
+    store: &StateStore,
+    group: &GroupId,
+    edit: impl FnOnce(&mut StateView<'_>) -> T,
+) -> Result<T, BackupError> {
+    let mut result = T::default();
+    let work = |view: &mut StateView<'_>| {
+        result = edit(view);
+        AppliedUpdate::default()
+    };
+    store.open_group(group).and_then(|rows| rows.apply(work)).map_err(BackupError::other)?;
+    Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count(stored: u16, configured: u16, ordered: Option<u32>) -> GroupLayout {
+        let last = format!("users-eu-{}", stored - 1).parse().unwrap();
+        GroupLayout::new(&"eu".parse().unwrap(), &[GroupId::Control, last], configured, ordered)
+    }
+
+    #[test]
+    fn groups_are_divided_only_on_order_and_only_into_a_multiple() {
+        let check = |counts: GroupLayout| {
+            counts
+                .check_counts(&Ledger::default())
+                .err()
+                .map(|it| it.to_string())
+                .unwrap_or_default()
+        };
+        for fitting in [count(2, 2, None), count(2, 2, Some(12)), count(12, 2, Some(12))] {
+            assert_eq!(check(fitting), "");
+        }
+        assert!(check(count(2, 12, None)).ends_with("or add --groups 12"));
+        assert!(check(count(12, 2, None)).ends_with("set `users_groups` as it was"));
+        for wrong in [5, 1, 0] {
+            assert!(check(count(2, 2, Some(wrong))).ends_with("a multiple of 2"));
+        }
+    }
+
+    #[test]
+    fn a_backup_that_ended_during_a_division_is_never_taken_for_a_whole_one() {
+        let divided = count(2, 2, Some(12)).extend_lineage(None, 9);
+        let divided = Some(&divided);
+        assert!(count(12, 12, None).check_lineage(divided, divided).is_ok());
+        assert!(count(2, 2, None).check_lineage(None, None).is_ok());
+        assert!(count(12, 12, None).check_lineage(divided, None).is_err());
+        assert!(count(12, 12, None).check_lineage(None, divided).is_err());
+        let without_heirs = count(2, 2, None).check_lineage(divided, divided).unwrap_err();
+        assert!(without_heirs.to_string().starts_with("users-eu-2/manifest"));
+    }
+}

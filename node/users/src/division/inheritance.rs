@@ -1,0 +1,116 @@
+//! The rows that an heir gets from its parent. Each seal names its group, so the heir seals them again.
+
+use bailiwick_core::ids::UnixMillis;
+use bailiwick_core::time::DAY_MS;
+use bailiwick_proto::store::{KeyRow, SaltRow, TombstoneRow};
+use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
+
+use super::write_batch;
+use crate::crypto::UserKey;
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::counters::{CountedUser, count_user, counter_key};
+use crate::rows::outcome::{ApplyError, skip_damaged};
+use crate::rows::resealing::RowResealer;
+use crate::rows::row_cipher::{RowCipher, decode_row};
+use crate::rows::schema::UsersRowKind;
+
+/// Some rows of a parent, still sealed for it.
+#[derive(Default)]
+pub struct Inheritance {
+    pub(super) users: Vec<MovedUser>,
+    /// The rows that no user's data key seals.
+    pub(super) rows: Vec<KeyValue>,
+}
+
+pub(super) struct MovedUser {
+    pub(super) user: UserKey,
+    pub(super) rows: Vec<KeyValue>,
+    /// The items that count the user, each with the day of that count.
+    pub(super) counted_days: Vec<(String, u32)>,
+}
+
+impl Inheritance {
+    /// Puts each row as it is, and then what can be sealed again. So a damaged row stays a damaged row, and is never
+    /// taken for a missing one.
+    pub(super) fn put_into(
+        self,
+        view: &mut StateView<'_>,
+        parent: &RowCipher,
+        heir: &RowCipher,
+        at: CommandPosition,
+    ) {
+        for KeyValue { key, value } in self.users.iter().flat_map(|it| &it.rows).chain(&self.rows) {
+            if let Err(error) = view.put(key, value.clone()) {
+                view.halt(error.to_string());
+            }
+        }
+        for moved in &self.users {
+            write_batch(heir, view, at, |batch| moved.reseal_rows(batch, parent));
+            write_batch(heir, view, at, |batch| moved.restore_counts(batch));
+        }
+        for row in &self.rows {
+            // The epoch of an expired salt or of expired marks may be gone. Nothing opens them any more.
+            write_batch(heir, view, at, |batch| reseal_row(batch, parent, row).or(Ok(())));
+        }
+    }
+}
+
+impl MovedUser {
+    fn reseal_rows(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        parent: &RowCipher,
+    ) -> Result<(), ApplyError> {
+        let at = UsersRowKind::Key.user_row_key(&self.user);
+        let Some(KeyRow { format, key: Some(wrapped), head }) = batch.get_plain(&at)? else {
+            return Ok(());
+        };
+        let key = &parent.unwrap_data_key(&self.user, &wrapped)?;
+        let resealer = RowResealer { former_group: parent.group(), former_key: key, key };
+        for row in &self.rows {
+            if UsersRowKind::from_key(&row.key).is_some_and(UsersRowKind::is_sealed_for_user) {
+                skip_damaged(resealer.rewrite_row(batch, &row.key, &row.value))?;
+            }
+        }
+        let head = head.map(|head| resealer.seal_again(batch, &at, &head).unwrap_or(head));
+        let wrapped = parent.rewrap_key(batch.cipher, &wrapped, |it| it.key_context(&self.user))?;
+        batch.put_plain(at, &KeyRow { format, key: Some(wrapped), head })
+    }
+
+    fn restore_counts(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
+        self.counted_days.iter().try_for_each(|(item, day)| {
+            let at = UnixMillis(i64::from(*day) * DAY_MS);
+            count_user(batch, counter_key(item), &CountedUser::Linked, 1.0, at)
+        })
+    }
+}
+
+/// Seals the parts of a row again that no user's data key seals: the key of a tombstone, the salt, and an order.
+fn reseal_row(
+    batch: &mut CommandBatch<'_, '_>,
+    parent: &RowCipher,
+    KeyValue { key: at, value }: &KeyValue,
+) -> Result<(), ApplyError> {
+    let (heir, kind) = (batch.cipher, UsersRowKind::from_key(at));
+    if let Some((user, _)) = UsersRowKind::Tombstone.read_user_part(at) {
+        let row: TombstoneRow = decode_row(value)?;
+        let rewrap = |marks| parent.rewrap_key(heir, marks, |it| it.marks_context(&user));
+        let marks = row.marks.as_ref().map(rewrap).transpose()?;
+        batch.put_plain(at.to_vec(), &TombstoneRow { marks, ..row })
+    } else if kind == Some(UsersRowKind::Salt) {
+        let row: SaltRow = decode_row(value)?;
+        let rewrap = |salt| parent.rewrap_key(heir, salt, |it| it.day_context(row.day));
+        let salt = row.salt.as_ref().map(rewrap).transpose()?;
+        batch.put_plain(at.to_vec(), &SaltRow { salt, ..row })
+    } else if kind == Some(UsersRowKind::Mark)
+        && !value.is_empty()
+        && let Some(SaltRow { day, salt: Some(salt), .. }) =
+            batch.get_plain(&UsersRowKind::Salt.prefix())?
+    {
+        let key = &heir.unwrap_salt(day, &salt)?;
+        RowResealer { former_group: parent.group(), former_key: key, key }
+            .rewrite_row(batch, at, value)
+    } else {
+        Ok(())
+    }
+}

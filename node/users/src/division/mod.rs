@@ -1,0 +1,275 @@
+//! Divides a users group into several, offline, for `restore --groups`.
+//!
+//! A user's group is the slot modulo the number of groups. With a multiple of that number, each new group has one
+//! parent. The parent keeps its own number and its share of the users, and gives the others to its heirs.
+//!
+//! ```text
+//! parent ── GroupDivision::take_page ──> Inheritance ── GroupDivision::give_rows ──> heir
+//! ```
+
+mod inheritance;
+
+use std::collections::BTreeMap;
+
+use bailiwick_core::ids::GroupId;
+use bailiwick_proto::store::{CounterRow, ErasedLearning, ErasureRow, LineageRow, TombstoneRow};
+use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
+use bailiwick_raft::types::LogVersion;
+use bytes::Bytes;
+use prost::Message as _;
+
+pub use self::inheritance::Inheritance;
+use self::inheritance::MovedUser;
+use crate::commands::user_writer::{delete_user, withdraw_counts};
+use crate::crypto::{DomainSecret, UserKey};
+use crate::rows::command_batch::CommandBatch;
+use crate::rows::counters::counter_key;
+use crate::rows::outcome::{ApplyError, skip_damaged};
+use crate::rows::row_cipher::{RowCipher, decode_row};
+use crate::rows::schema::UsersRowKind;
+
+/// The rows of one kind that a page has. A key row brings all rows of its user along.
+const ROWS_PER_PAGE: usize = 256;
+
+/// The place of a kind of row after a division.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RowFate {
+    /// The row takes all erasable rows of its user to the user's group.
+    LeadsUser,
+    /// The row goes to its user's group by itself, since it outlives the user.
+    FollowsUser,
+    /// The row goes where the tombstone of its erasure has gone.
+    FollowsTombstone,
+    /// Each group gets a copy.
+    Shared,
+    /// The row stays, but later users of aggregate events no longer add to it.
+    SetAside,
+    /// The row stays, unless a key row takes it along.
+    Untouched,
+}
+
+fn choose_fate(kind: UsersRowKind) -> RowFate {
+    use UsersRowKind as Kind;
+    match kind {
+        Kind::Key => RowFate::LeadsUser,
+        Kind::Tombstone | Kind::Case => RowFate::FollowsUser,
+        Kind::Erasure => RowFate::FollowsTombstone,
+        // A mark names no user. Without it, an heir would take a repeated or an erased event for a new one.
+        Kind::Salt | Kind::Mark | Kind::Scan => RowFate::Shared,
+        Kind::Counter | Kind::Pair | Kind::KindCounter => RowFate::SetAside,
+        Kind::Consent
+        | Kind::Facts
+        | Kind::Interests
+        | Kind::Profile
+        | Kind::Blocks
+        | Kind::Slices
+        | Kind::Event
+        | Kind::Bucket
+        | Kind::ItemUser
+        | Kind::Merged
+        | Kind::Complaint
+        | Kind::Tally
+        | Kind::Revenue
+        | Kind::LogHead
+        | Kind::Census
+        | Kind::Statement
+        | Kind::Learning
+        | Kind::OrderMark
+        | Kind::OrderSpan
+        | Kind::Lineage => RowFate::Untouched,
+    }
+}
+
+/// The moment of an erasure, which both its row and its user's tombstone name.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ErasureMoment {
+    log_index: u64,
+    erased_ms: i64,
+}
+
+/// The rows of one page, by the number of the heir that gets them.
+pub type DividedPage = BTreeMap<u16, Inheritance>;
+
+/// The division of one group. A missing epoch key halts the view that it works on.
+pub struct GroupDivision<'a> {
+    parent: &'a RowCipher,
+    secret: &'a DomainSecret,
+    lineage: LineageRow,
+    /// The kinds that are left, the next one last. Tombstones come before erasures, and the salt before the marks.
+    kinds: Vec<UsersRowKind>,
+    last_key: Option<Bytes>,
+    erasure_groups: BTreeMap<ErasureMoment, u16>,
+}
+
+impl<'a> GroupDivision<'a> {
+    /// Begins the division after which the parent and its heirs have this lineage.
+    #[must_use]
+    pub fn new(parent: &'a RowCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
+        let kinds = UsersRowKind::ALL.into_iter().rev();
+        let kinds = kinds.filter(|kind| choose_fate(*kind) != RowFate::Untouched).collect();
+        Self { parent, secret, lineage, kinds, last_key: None, erasure_groups: BTreeMap::new() }
+    }
+
+    /// Returns the numbers of the parent's heirs.
+    pub fn list_heirs(&self) -> impl Iterator<Item = u16> + use<> {
+        let step = self.lineage.former_groups.last().map_or(1, |count| *count as usize);
+        (self.parent_number()..self.lineage.groups as u16).step_by(step).skip(1)
+    }
+
+    /// Returns whether the parent has rows left for [`Self::take_page`].
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        !self.kinds.is_empty()
+    }
+
+    /// Takes the next rows that leave the parent out of its view. With the last ones, each heir has had a page.
+    pub fn take_page(&mut self, view: &mut StateView<'_>) -> DividedPage {
+        let mut page = DividedPage::from_iter(self.list_heirs().map(|it| (it, Default::default())));
+        let Some(kind) = self.kinds.last().copied() else { return page };
+        let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), ROWS_PER_PAGE);
+        self.last_key = rows.get(ROWS_PER_PAGE - 1).map(|row| row.key.clone());
+        if self.last_key.is_none() {
+            self.kinds.pop();
+        }
+        let (parent, at) = (self.parent, self.position());
+        for row in rows {
+            write_batch(parent, view, at, |batch| self.take_row(batch, kind, row, &mut page));
+        }
+        if !self.is_unfinished() {
+            let key = UsersRowKind::Lineage.prefix();
+            let row =
+                KeyValue { key: key.clone().into(), value: self.lineage.encode_to_vec().into() };
+            page.values_mut().for_each(|heir| heir.rows.push(row.clone()));
+            write_batch(parent, view, at, |batch| batch.put_plain(key, &self.lineage));
+        }
+        page
+    }
+
+    /// Puts rows of the parent into the view of an heir.
+    pub fn give_rows(&self, inheritance: Inheritance, heir: &RowCipher, view: &mut StateView<'_>) {
+        inheritance.put_into(view, self.parent, heir, self.position());
+    }
+
+    fn position(&self) -> CommandPosition {
+        let index = self.lineage.first_index;
+        CommandPosition { index, term: 0, log_version: LogVersion::DIVIDED_GROUPS }
+    }
+
+    fn parent_number(&self) -> u16 {
+        match self.parent.group() {
+            GroupId::Users { number, .. } => *number,
+            _ => 0,
+        }
+    }
+
+    fn group_of(&self, user: &UserKey) -> u16 {
+        (u32::from(self.secret.slot_of(user).get()) % self.lineage.groups) as u16
+    }
+
+    fn take_row(
+        &mut self,
+        batch: &mut CommandBatch<'_, '_>,
+        kind: UsersRowKind,
+        row: KeyValue,
+        page: &mut DividedPage,
+    ) -> Result<(), ApplyError> {
+        let user = kind.read_user_part(&row.key).map(|(user, _)| user);
+        match (choose_fate(kind), user) {
+            (RowFate::LeadsUser, Some(user)) => {
+                if let Some(heir) = page.get_mut(&self.group_of(&user)) {
+                    heir.users.push(take_user(batch, user)?);
+                }
+            }
+            (RowFate::FollowsUser, Some(user)) => {
+                let group = self.group_of(&user);
+                if kind == UsersRowKind::Tombstone
+                    && let Ok(TombstoneRow { life, erased_ms, .. }) = decode_row(&row.value)
+                {
+                    self.erasure_groups.insert(ErasureMoment { log_index: life, erased_ms }, group);
+                }
+                move_row(batch, row, page.get_mut(&group));
+            }
+            (RowFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
+            (RowFate::Shared, _) => page.values_mut().for_each(|heir| heir.rows.push(row.clone())),
+            (RowFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
+            (RowFate::LeadsUser | RowFate::FollowsUser | RowFate::Untouched, _) => {}
+        }
+        Ok(())
+    }
+
+    /// No tombstone names the earlier erasures of a user who was erased again. All heirs get those, and only the parent
+    /// counts them for training.
+    fn take_erasure(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        row: KeyValue,
+        page: &mut DividedPage,
+    ) -> Result<(), ApplyError> {
+        let erasure: ErasureRow = decode_row(&row.value)?;
+        let moment = ErasureMoment { log_index: erasure.log_index, erased_ms: erasure.erased_ms };
+        if let Some(group) = self.erasure_groups.get(&moment) {
+            move_row(batch, row, page.get_mut(group));
+        } else {
+            let uncounted = ErasureRow { learning: ErasedLearning::No.into(), ..erasure };
+            let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..row };
+            page.values_mut().for_each(|heir| heir.rows.push(copy.clone()));
+        }
+        Ok(())
+    }
+
+    /// The users of aggregate events have no names, and will count again in their new groups. The counts of a second
+    /// division are of the same people as those of the first, so they are dropped.
+    fn set_counter_aside(
+        &self,
+        batch: &mut CommandBatch<'_, '_>,
+        row: &KeyValue,
+    ) -> Result<(), ApplyError> {
+        let mut counter: CounterRow = decode_row(&row.value)?;
+        if self.lineage.former_groups.len() == 1 {
+            counter.former_best = counter.day_best;
+        }
+        batch.put_plain(row.key.to_vec(), &CounterRow { day_best: 0, day_people: 0, ..counter })
+    }
+}
+
+fn move_row(batch: &mut CommandBatch<'_, '_>, row: KeyValue, heir: Option<&mut Inheritance>) {
+    if let Some(heir) = heir {
+        batch.delete(row.key.to_vec());
+        heir.rows.push(row);
+    }
+}
+
+/// A user with a damaged head moves too, and can still be erased.
+fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUser, ApplyError> {
+    let kinds = UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable());
+    let rows = kinds.flat_map(|kind| batch.stored_rows(&kind.user_row_key(&user))).collect();
+    let counted_days = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
+    counted_days.iter().try_for_each(|(item, _)| keep_joint_buyers(batch, counter_key(item)))?;
+    delete_user(batch, &user);
+    Ok(MovedUser { user, rows, counted_days })
+}
+
+/// A counter goes with its group's last user. But the buyers of an import are those of the whole domain.
+fn keep_joint_buyers(batch: &mut CommandBatch<'_, '_>, key: Vec<u8>) -> Result<(), ApplyError> {
+    if !batch.contains_key(&key)
+        && let Some(stored) = batch.stored_range(&key[..]..=&key, 1).pop()
+        && let Ok(row @ CounterRow { joint_people: 1.., .. }) = decode_row(&stored.value)
+    {
+        batch.put_plain(key, &CounterRow { people: 0, weight: 0.0, ..row })?;
+    }
+    Ok(())
+}
+
+/// Writes what `work` has put into a batch. A row that is damaged changes nothing.
+fn write_batch(
+    cipher: &RowCipher,
+    view: &mut StateView<'_>,
+    at: CommandPosition,
+    work: impl FnOnce(&mut CommandBatch<'_, '_>) -> Result<(), ApplyError>,
+) {
+    let mut batch = CommandBatch::new(cipher, view, at);
+    let writes = work(&mut batch).map(|()| batch.into_writes());
+    if let Err(ApplyError::Halt(error)) = writes.and_then(|writes| writes.commit(view)) {
+        view.halt(error.to_string());
+    }
+}

@@ -1,0 +1,219 @@
+//! A restore divides a group into three. Each user, and each trace of one, is then in exactly one of them.
+
+use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRow, OrdersChange};
+
+use super::anonymous_events::aggregate;
+use super::*;
+use crate::division::{DividedPage, GroupDivision};
+use crate::read::{count_erased_since, read_counts, read_erasure, read_lineage};
+use crate::testing::{test_cipher, test_secret};
+
+const GROUPS: u16 = 3;
+
+fn group_of(subject: &str) -> usize {
+    usize::from(test_secret().slot_of(&test_user_key(subject)).get() % GROUPS)
+}
+
+/// Returns a user who leaves the parent.
+fn find_leaver() -> String {
+    (0..).map(|number| format!("p{number}")).find(|name| group_of(name) != 0).unwrap()
+}
+
+fn divide(parent: UsersReplica) -> Vec<UsersReplica> {
+    divide_with(parent, test_cipher)
+}
+
+fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> Vec<UsersReplica> {
+    let (secret, cipher) = (test_secret(), cipher_of("users-eu-0"));
+    let lineage = LineageRow {
+        format: 1,
+        groups: GROUPS.into(),
+        former_groups: vec![1],
+        first_index: 1 << 24,
+    };
+    let mut division = GroupDivision::new(&cipher, &secret, lineage.clone());
+    let open_heir = |number| UsersReplica::with_cipher(cipher_of(&format!("users-eu-{number}")));
+    let mut groups =
+        Vec::from_iter([parent].into_iter().chain(division.list_heirs().map(open_heir)));
+    while division.is_unfinished() {
+        let mut page = DividedPage::new();
+        groups[0].group.edit_rows(|view| page = division.take_page(view));
+        for (number, rows) in page {
+            let UsersReplica { group, cipher, .. } = &mut groups[usize::from(number)];
+            group.edit_rows(|view| division.give_rows(rows, cipher, view));
+        }
+    }
+    for replica in &mut groups {
+        assert_eq!(read_lineage(&replica.reader()).unwrap().as_ref(), Some(&lineage));
+        replica.group.last_index = lineage.first_index;
+    }
+    groups
+}
+
+fn list_popular(groups: &[UsersReplica], k_min: u32) -> Vec<(String, f64)> {
+    let counters = Vec::from_iter(groups.iter().map(|it| ItemPopularity::from_rows(&it.reader())));
+    let released = release_popular_items(counters.iter(), k_min).into_iter();
+    released.map(|(item, weight)| (item.to_string(), weight)).collect()
+}
+
+fn erase(replica: &mut UsersReplica, subject: &str, receipt: u8, at: UnixMillis) {
+    let wish = UserErasure { receipt_hash: [receipt; 32], ..UserErasure::default() };
+    replica.apply(replica.builder.erase_user(&test_user_key(subject), &wish, at).unwrap()).unwrap();
+}
+
+#[test]
+fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
+    let (mut parent, names) =
+        (UsersReplica::new(), Vec::from_iter((0..300).map(|n| format!("p{n}"))));
+    for (number, name) in names.iter().enumerate() {
+        parent.group.log_version =
+            if number < 30 { LogVersion::ANSWER_TIMES } else { LogVersion::NEWEST };
+        let kinds = ["like", "view", "block"].into_iter().enumerate();
+        let event = |(at, kind)| test_event(kind, &format!("i{}", (number + at) % 7), kind);
+        parent.record_events(name, &Vec::from_iter(kinds.map(event)));
+        let (reader, key) = (parent.reader(), test_user_key(name));
+        let refusal = parent.builder.put_consent(&reader, &key, consent(Consent::Refused), NOW);
+        parent.apply(refusal.unwrap()).unwrap();
+    }
+    let read = |replica: &UsersReplica, name| (replica.read_user(name), replica.read_events(name));
+    let before = Vec::from_iter(names.iter().map(|name| read(&parent, name)));
+    let popular = list_popular(std::slice::from_ref(&parent), 80);
+    assert_eq!(popular.len(), 7);
+
+    let mut groups = divide(parent);
+    assert_eq!(list_popular(&groups, 80), popular);
+    for (name, before) in names.iter().zip(before) {
+        assert!(read(&groups[group_of(name)], name) == before, "{name}");
+    }
+    for (number, replica) in groups.iter().enumerate() {
+        let find_user =
+            |key| UsersRowKind::from_key(key)?.read_user_part(key).map(|(user, _)| user);
+        for user in replica.all_rows().iter().filter_map(|row| find_user(&row.key)) {
+            assert_eq!(usize::from(test_secret().slot_of(&user).get() % GROUPS), number);
+        }
+    }
+    for (receipt, name) in names.iter().enumerate() {
+        let (key, hash) =
+            (test_user_key(name), bailiwick_core::hash::sha256_of(&receipt.to_be_bytes()));
+        let replica = &mut groups[group_of(name)];
+        assert_eq!(replica.record_events(name, &[test_event("like", "i0", "like")]).duplicates, 1);
+        let wish = UserErasure { receipt_hash: hash, ..UserErasure::default() };
+        replica.apply(replica.builder.erase_user(&key, &wish, NOW).unwrap()).unwrap();
+    }
+    assert!(groups.iter().all(|it| read_counts(&it.reader()).unwrap().items.is_empty()));
+}
+
+#[test]
+fn an_erased_user_stays_erased_and_counts_once_for_training() {
+    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let facts = DecisionFacts {
+        home: "EU-DE".into(),
+        location: "EU-DE".into(),
+        service: "general".into(),
+        age_band: "18+".into(),
+        ..Default::default()
+    };
+    let (facts, key) =
+        (StoredRequestFacts::from_proto::<UserReadError>(&facts).unwrap(), test_user_key(&anna));
+    for (receipt, at) in [(1, NOW.plus_ms(10)), (2, NOW.plus_ms(20))] {
+        let like = [UserEvent { at, ..test_event(&format!("e{receipt}"), "i1", "like") }];
+        let (builder, reader) = (parent.builder.with_origin(ChangeOrigin::Import), parent.reader());
+        let command = builder.record_linked_events(
+            &reader,
+            &key,
+            &like,
+            Some(&facts),
+            CountingPolicy::Counted,
+            at,
+        );
+        parent.apply(command.unwrap()).unwrap();
+        erase(&mut parent, &anna, receipt, at);
+    }
+    let count_erased = |replica: &UsersReplica| {
+        count_erased_since(&replica.reader(), NOW).unwrap().maybe_trained_on
+    };
+    assert_eq!(count_erased(&parent), 2);
+
+    let mut groups = divide(parent);
+    assert_eq!(groups.iter().map(count_erased).sum::<u32>(), 2);
+    let count_copies = |receipt| {
+        groups.iter().filter_map(|it| read_erasure(&it.reader(), &[receipt; 32]).unwrap()).count()
+    };
+    assert_eq!([1, 2].map(count_copies), [3, 1]);
+    let home = &mut groups[group_of(&anna)];
+    assert!(read_erasure(&home.reader(), &[2; 32]).unwrap().is_some());
+    let sent_again = UserEvent { at: NOW.plus_ms(99), ..test_event("e2", "i1", "like") };
+    let command = home.builder.record_linked_events(
+        &home.reader(),
+        &key,
+        &[sent_again],
+        None,
+        CountingPolicy::Counted,
+        NOW.plus_ms(99),
+    );
+    assert_eq!(home.apply(command.unwrap()).unwrap().erased, 1, "known by its mark alone");
+}
+
+#[test]
+fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
+    let (mut parent, names) =
+        (UsersReplica::new(), Vec::from_iter((0..20).map(|n| format!("p{n}"))));
+    let buy = |id: &str, item| {
+        [UserEvent { order: "o".parse().ok(), ..test_event(id, item, "purchase") }]
+    };
+    for name in &names {
+        aggregate(&mut parent, name, &buy("tent", "tent"), NOW).unwrap();
+    }
+    let mut groups = divide(parent);
+    assert_eq!(list_popular(&groups, 20), [("tent".into(), 20.0)]);
+    for name in &names {
+        let replica = &mut groups[group_of(name)];
+        assert_eq!(aggregate(replica, name, &buy("tent", "tent"), NOW).unwrap().duplicates, 1);
+        aggregate(replica, name, &buy("stove", "stove"), NOW).unwrap();
+    }
+    for name in &names {
+        let replica = &mut groups[group_of(name)];
+        aggregate(replica, name, &buy("again", "tent"), NOW.plus_ms(86_400_000)).unwrap();
+    }
+    assert_eq!(list_popular(&groups, 21), []);
+    let pairs = groups.iter().flat_map(|it| read_counts(&it.reader()).unwrap().pairs);
+    assert_eq!(pairs.map(|(_, count)| count.users).sum::<u32>(), 20, "the open orders went along");
+}
+
+#[test]
+fn the_buyers_of_an_import_outlast_the_first_group_s_last_user() {
+    let mut parent = UsersReplica::new();
+    parent.record_events(&find_leaver(), &[test_event("e", "tent", "purchase")]);
+    let buyers = vec![JointBuyers { key: UsersRowKind::Counter.named_key("tent"), people: 22 }];
+    let change = Change::Orders(OrdersChange { lines: Vec::new(), buyers });
+    parent.apply(parent.builder.encode_command(change, NOW)).unwrap();
+    let (_, count) = read_counts(&divide(parent)[0].reader()).unwrap().items.remove(0);
+    assert_eq!((count.linked_users, count.joint_users), (0, 22));
+}
+
+#[test]
+fn a_key_that_is_due_for_renewal_stays_due() {
+    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    parent.record_events(&anna, &[test_event("e", "i1", "like")]);
+    let groups = divide_with(parent, |group| cipher_with_epochs(group, &[(1, 1), (2, 2)]));
+    let at = UsersRowKind::Key.user_row_key(&test_user_key(&anna));
+    let row = groups[group_of(&anna)].reader().get(&at).unwrap().unwrap();
+    assert_eq!(RowCipher::decode_wrapped_key(&row).unwrap().epoch, 1);
+}
+
+#[test]
+fn a_damaged_head_stays_an_error_and_its_user_can_be_erased() {
+    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    parent.record_events(&anna, &[test_event("e", "i1", "like")]);
+    let key = test_user_key(&anna);
+    parent.group.edit_rows(|view| {
+        let at = UsersRowKind::Key.user_row_key(&key);
+        let mut row = view.get(&at).unwrap().to_vec();
+        *row.last_mut().unwrap() ^= 1;
+        view.put(&at, row).unwrap();
+    });
+    let home = &mut divide(parent)[group_of(&anna)];
+    assert!(read::read_user(&home.reader(), &home.cipher, &key).is_err());
+    erase(home, &anna, 1, NOW);
+    assert!(!kinds(home).into_iter().any(UsersRowKind::is_erasable));
+}
