@@ -62,7 +62,7 @@ impl ChaosCommand {
 
 fn main() -> ExitCode {
     // This binary also contains the product: `bailiwick-chaos dev` is `bailiwick dev`.
-    let product = ["dev", "node", "router", "key", "backup"];
+    let product = ["dev", "node", "router", "key", "backup", "cluster"];
     if std::env::args().nth(1).is_some_and(|first| product.contains(&first.as_str())) {
         return bailiwick::command::main();
     }

@@ -140,8 +140,13 @@ fn find_bug_in_simulation(mutant: Mutant, from: u64) -> ScenarioReport {
 async fn find_bug_on_processes(mutant: Mutant, seed: u64) -> Result<ScenarioReport, ChaosError> {
     let planted = [(MUTANT_ENV_VAR, mutant.name())];
     if mutant == Mutant::SkipSync {
-        let args =
-            power_loss::PowerLossArgs { cuts: FAULTS_MAX, seed, disk_mib: 2048, folder: None };
+        let args = power_loss::PowerLossArgs {
+            cuts: FAULTS_MAX,
+            seed,
+            moves: false,
+            disk_mib: 2048,
+            folder: None,
+        };
         return power_loss::run_with_env(&args, &planted).await;
     }
     let only = match mutant {

@@ -5,12 +5,15 @@
 //! again on the copy. Each round continues with what the round before left. Every second cut comes right after such a
 //! start: what a node has repaired must be on disk as well.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::wait::eventually;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::sleep;
@@ -30,6 +33,12 @@ const SETTINGS: [(&str, &str); 3] = [
 /// The time of writing before a power cut, in milliseconds. Before every second cut, no user writes.
 const CUT_AFTER_MS: std::ops::Range<u64> = 100..2500;
 const USER_COUNT: usize = 6;
+/// With these, a drained node has groups to give away, and the others have room for them.
+const MOVE_SETTINGS: [(&str, &str); 2] =
+    [("BAILIWICK_DEV_NODES", "5"), ("BAILIWICK_DEV_GROUPS", "6")];
+/// The time from the start of a move to the power cut, in milliseconds.
+const CUT_IN_MOVE_MS: std::ops::Range<u64> = 0..400;
+const MOVE_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The arguments of `bailiwick-chaos power`.
 #[derive(Debug, Clone, clap::Args)]
@@ -40,6 +49,9 @@ pub struct PowerLossArgs {
     /// The seed of all random choices. The same seed cuts after the same times.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+    /// Give eu five nodes, and cut the power while groups move between them.
+    #[arg(long)]
+    pub moves: bool,
     /// The size of the disk in MiB. Its file is sparse.
     #[arg(long, default_value_t = 2048)]
     pub disk_mib: u32,
@@ -67,7 +79,8 @@ pub(crate) async fn run_with_env(
     let mut disk = LoopDisk::new(&folder, args.disk_mib)?;
     let binary = std::env::current_exe()?;
     let state = disk.mount_point().join("state");
-    let settings = [&SETTINGS, more_settings].concat();
+    let mut settings = [&SETTINGS, more_settings].concat();
+    settings.extend(MOVE_SETTINGS.into_iter().filter(|_| args.moves));
     let start =
         || Cluster::start_with_state(&binary, ClusterMode::SingleProcess, &state, &settings);
     let (history, users) = (Arc::new(WriteHistory::default()), user_names(USER_COUNT));
@@ -78,7 +91,7 @@ pub(crate) async fn run_with_env(
     grant_consent(&cluster, &users).await;
     for round in 0..args.cuts {
         let workload = Workload::new(Arc::clone(&history));
-        let is_second_start = round % 2 == 1;
+        let is_second_start = round % 2 == 1 && !args.moves;
         let writing = async {
             if !is_second_start {
                 workload.run(&cluster, &users, round).await;
@@ -87,6 +100,10 @@ pub(crate) async fn run_with_env(
         let cut_after = if is_second_start { 0 } else { rng.random_range(CUT_AFTER_MS) };
         let cutting = async {
             sleep(Duration::from_millis(cut_after)).await;
+            if args.moves {
+                begin_move(&binary, &cluster, round).await;
+                sleep(Duration::from_millis(rng.random_range(CUT_IN_MOVE_MS))).await;
+            }
             cluster.halt_all().await;
             // The halted cluster acknowledges nothing more, so the copy is up to date.
             let cut = disk.capture_power_cut();
@@ -111,4 +128,25 @@ pub(crate) async fn run_with_env(
     cluster.halt_all().await;
     cluster.kill_all().await;
     Ok(run)
+}
+
+/// Drains a node of `eu`, or lets the one of the round before work again. Returns once a group has a fourth member.
+async fn begin_move(binary: &Path, cluster: &Cluster, round: u64) {
+    let nodes = cluster.node_names_in("eu");
+    let node = nodes.iter().cycle().nth(usize::try_from(round / 2).unwrap_or_default());
+    let mut order = tokio::process::Command::new(binary);
+    order.args(["cluster", "drain", "--domain", "eu"]).args(node);
+    order.args((round % 2 == 1).then_some("--undo")).arg("--dir").arg(cluster.state_dir());
+    let running = order.stdout(Stdio::null()).spawn();
+    eventually("a group moves", MOVE_WAIT_MAX, || async {
+        let groups = cluster.status("eu").await?.groups;
+        let mut groups = groups.iter().filter(|group| group.group.starts_with("users-eu-"));
+        let is_moving = groups.any(|group| group.members.len() > DOMAIN_VOTERS_MAX);
+        is_moving.then_some(()).ok_or("none does".to_owned())
+    })
+    .await;
+    // The command must not hold the disk when its power is cut.
+    if let Ok(mut command) = running {
+        let _ = command.kill().await;
+    }
 }

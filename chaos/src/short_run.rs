@@ -39,6 +39,7 @@ pub async fn run(
     let mut runs = command::run(&command::SimArgs::with_seeds(args.seeds, args.seed))?;
     runs.push(process_faults::run(&live, namespaces).await?);
     let power = power_loss::PowerLossArgs {
+        moves: false,
         cuts: args.cuts,
         seed: args.seed,
         disk_mib: 2048,

@@ -125,8 +125,10 @@ class Login:
 class Load:
     """A user who writes and reads without a pause. Each answer must be a full one."""
 
-    def __init__(self, edge, token, name, domain="eu", variant="profile_std", pause=0.05):
-        self.edge, self.token, self.name = edge, token, name
+    def __init__(
+        self, edge, token, name, domain="eu", variant="profile_std", pause=0.05, items="i"
+    ):
+        self.edge, self.token, self.name, self.items = edge, token, name, items
         self.domain, self.variant, self.pause = domain, variant, pause
         self.acknowledged, self.failures, self.count = set(), [], 0
         self.is_done = threading.Event()
@@ -143,7 +145,7 @@ class Load:
                 self.failures.append(f"{time.strftime('%X')} {error}"[:300])
 
     def act(self, event):
-        body = {"events": [{"id": event, "kind": "view", "item": f"i{self.count % 20}"}]}
+        body = {"events": [{"id": event, "kind": "view", "item": f"{self.items}{self.count % 20}"}]}
         status, text = call(f"{self.edge}/v1/events", "POST", body, self.token)
         assert status in (200, 202), f"events: {status} {text}"
         # An event that is only counted is a poorer answer. The export could never show it.

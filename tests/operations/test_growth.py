@@ -1,4 +1,4 @@
-"""A domain grows from three nodes to nine and shrinks back, while users act."""
+"""A domain grows to nine nodes and shrinks back under load. A restore gives it more groups."""
 
 import json
 import os
@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import PROGRAM, Load, Login, call, eventually, put_items, require
@@ -16,6 +17,8 @@ from machines import Network, shell
 EDGE = "http://edge:8080"
 REGIONS = ["eu-west", "eu-north", "eu-south"]
 PEOPLE = 6000
+# A router keeps to one node until that one is busy.
+CLIENTS = 48
 
 
 class GrowingDomain(unittest.TestCase):
@@ -28,18 +31,33 @@ class GrowingDomain(unittest.TestCase):
         cls.addClassCleanup(cls.net.close)
 
     def operate(self, *words, code=0):
-        command = [PROGRAM, "cluster", *map(str, words), "--domain", "eu"]
+        return self.run_program("cluster", *words, "--domain", "eu", code=code)
+
+    def run_program(self, *words, code=0):
+        command = [PROGRAM, *map(str, words)]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
-        return done.stdout
+        return done.stdout if code == 0 or "--json" in words else done.stdout + done.stderr
 
-    def add_node(self, number, *words):
+    def invite_node(self, number, *words):
         host, region = f"n{number}", REGIONS[number % 3]
         line = self.operate("invite", "--region", region, "--name", host, "--host", host, *words)
         self.lines[host] = line.strip()
+        return host
+
+    def add_node(self, number, *words):
+        host = self.invite_node(number, *words)
         self.net.join(host, self.lines[host])
 
-    def wait_until_spread(self, count, even=True):
+    def add_router(self):
+        words = ["--region", "eu-west", "--role", "router", "--location", "EU-DE"]
+        self.net.join("edge", self.operate("invite", *words).strip())
+
+    def list_groups(self, code=0):
+        groups = json.loads(self.operate("status", "--json", code=code))["groups"]
+        return [group for group in groups if group["group"].startswith("users")]
+
+    def wait_until_spread(self, count, even=True, group_count=12):
         """Waits until each node holds its share, and no file of another group.
 
         With regions of unequal size, the shares are not even.
@@ -54,7 +72,8 @@ class GrowingDomain(unittest.TestCase):
                 for member in group["members"]:
                     held[member["node"]].add(group["group"])
             shares = [len(own) for own in held.values()]
-            assert len(shares) == count and min(shares) >= (36 // count if even else 6), held
+            share = 3 * group_count // count if even else 6
+            assert len(shares) == count and min(shares) >= share, held
             for node, own in held.items():
                 folders = (self.folder / node / "data/snapshots").glob("users-*")
                 assert {folder.name for folder in folders} == own, node
@@ -84,57 +103,97 @@ class GrowingDomain(unittest.TestCase):
         return max(sum(file.stat().st_size for file in own) for own in files)
 
     def measure_work(self, nodes, tokens):
-        """Returns the CPU ticks of the busiest node, while users send events."""
+        """Returns the CPU ticks of the busiest node, while users send events and get lists."""
 
         def read_ticks(node):
             stat = Path(f"/proc/{self.net.processes[node].child.pid}/stat").read_text()
             return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13]))
 
+        def act(number):
+            token = tokens[number % len(tokens)]
+            body = {"events": [{"id": f"w{len(nodes)}-{number}", "kind": "view", "item": "i1"}]}
+            require(f"{EDGE}/v1/events", "POST", body, token)
+            self.list_items(token)
+
         before = [read_ticks(node) for node in nodes]
-        for n in range(1200):
-            body = {"events": [{"id": f"w{len(nodes)}-{n}", "kind": "view", "item": "i1"}]}
-            require(f"{EDGE}/v1/events", "POST", body, tokens[n % len(tokens)])
+        with ThreadPoolExecutor(CLIENTS) as clients:
+            list(clients.map(act, range(3000)))
         return max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
 
     def list_items(self, token):
         slate = require(f"{EDGE}/v1/recommendations", "POST", {"limit": 5}, token)
         return [item["item"] for item in slate["items"]]
 
-    def start_three_nodes(self):
+    def read_lists(self):
+        """Returns the lists of some quiet users, and of a visitor."""
+        tokens = [self.login.mint(f"p{person}") for person in range(PEOPLE - 24, PEOPLE)]
+        with ThreadPoolExecutor(CLIENTS) as clients:
+            return list(clients.map(self.list_items, [*tokens, None]))
+
+    def settle_lists(self):
+        """Returns these lists once they rest on all events so far."""
+        self.operate("compact")
+
+        def read_twice():
+            lists = self.read_lists()
+            time.sleep(3)
+            return lists == self.read_lists() and lists
+
+        lists = eventually(read_twice)
+        self.assertGreater(len(set(map(tuple, lists))), 10, "the lists are not personal")
+        return lists
+
+    def require_lists(self, expected):
+        eventually(lambda: self.assertEqual(self.read_lists(), expected) or True)
+
+    def read_events(self):
+        tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
+        return [require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens]
+
+    def start_three_nodes(self, group_count=12, has_backup=False):
         scopes = "recommend,events,person,items:write,import"
-        self.operate("init", "--cluster", "shop", *self.login.init_options()[:-1], scopes)
+        options = [*self.login.init_options(scopes), "--groups", group_count]
+        self.operate("init", "--cluster", "shop", *options)
+        if has_backup:
+            with (self.folder / "pki/eu/settings.toml").open("a") as settings:
+                settings.write(f'[storage]\nbackup = "{self.folder}/backup"\n')
         self.add_node(0, "--first")
         for number in (1, 2):
             self.add_node(number)
-        words = ["--region", "eu-west", "--role", "router", "--location", "EU-DE"]
-        self.net.join("edge", self.operate("invite", *words).strip())
-        three = self.wait_until_spread(3)
+        self.add_router()
+        three = self.wait_until_spread(3, group_count=group_count)
         eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True)
         self.import_people()
         return three
 
 
 class Growth(GrowingDomain):
+    def start_loads(self, phase):
+        """Their items are not in the catalog, so they change nobody's list."""
+        names = [f"{name}-{phase}" for name in ("anna", "bert", "cleo")]
+        return [Load(EDGE, self.login.mint(name), name, items="gone") for name in names]
+
     def test_nine_nodes_each_hold_a_third_and_nothing_is_lost_on_the_way(self):
         three = self.start_three_nodes()
         tokens = [self.login.mint(f"p{person}") for person in range(100)]
         work_of_three, rows_of_three = self.measure_work(three, tokens), self.measure_rows(three)
         quiet = self.login.mint(f"p{PEOPLE - 1}")
         export = require(f"{EDGE}/v1/me/export", token=quiet)["events"]
+        lists = self.settle_lists()
 
-        names = ["anna", "bert", "cleo"]
-        loads, began = [Load(EDGE, self.login.mint(name), name) for name in names], time.monotonic()
+        loads, began = self.start_loads("growing"), time.monotonic()
         for number in range(3, 9):
             self.add_node(number)
         nine = self.wait_until_spread(9)
         print(f"\n  nine nodes after {time.monotonic() - began:.0f} s\n{self.operate('status')}")
         for load in loads:
             load.finish()
+        self.assertEqual(self.settle_lists(), lists)
         work, rows = self.measure_work(nine, tokens), self.measure_rows(nine)
         print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
         self.assertLessEqual(rows, 0.45 * rows_of_three)
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
-        self.assertEqual(len(self.list_items(quiet)), 5)
+        self.assertLessEqual(work, 0.5 * work_of_three)
 
         erased = self.login.mint("p0")
         receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=erased)[1])
@@ -142,7 +201,7 @@ class Growth(GrowingDomain):
         report = require(f"{EDGE}/v1/erasures/{receipt['id']}", token=erased)
         self.assertEqual((report["done"], len(report["members"])), (True, 9), report)
 
-        loads = [Load(EDGE, self.login.mint(f"{name}2"), f"{name}2") for name in names]
+        lists, loads = self.settle_lists(), self.start_loads("shrinking")
         for number in range(3, 9):
             self.operate("remove", f"n{number}")
             self.net.burn(f"n{number}")
@@ -151,14 +210,73 @@ class Growth(GrowingDomain):
             load.finish()
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
         self.assertFalse(require(f"{EDGE}/v1/me/export", token=erased).get("events"))
+        self.assertEqual(self.settle_lists(), lists)
+
+
+class Division(GrowingDomain):
+    def erase(self, person):
+        token = self.login.mint(f"p{person}")
+        return json.loads(call(f"{EDGE}/v1/me", "DELETE", token=token)[1])["id"], token
+
+    def list_pending_stores(self, erasure, token):
+        members = require(f"{EDGE}/v1/erasures/{erasure}", token=token)["members"]
+        return {store["store"] for it in members for store in it["stores"] if store.get("pending")}
+
+    def restore_beside(self, *words, code=0, data="beside"):
+        config = self.folder / f"{data}.toml"
+        if not config.exists():
+            config.write_text(self.config.replace("n0/data", data))
+        return self.run_program("restore", "--config", config, *words, code=code)
+
+    def test_two_groups_spread_over_six_nodes_and_a_restore_makes_twelve(self):
+        self.start_three_nodes(group_count=2, has_backup=True)
+        self.run_program("backup", "now")
+        erasures = [self.erase(person) for person in range(1, 9)]
+        for number in range(3, 6):
+            self.add_node(number)
+        self.wait_until_spread(6, group_count=2)
+        events, lists = self.read_events(), self.settle_lists()
+        self.run_program("backup", "now")
+        for process in self.net.processes.values():
+            process.kill()
+
+        type(self).config = (self.folder / "n0/etc/node.toml").read_text()
+        self.assertIn("a multiple of 2", self.restore_beside("--groups", 5, code=1))
+        self.assertIn("divided into 2 groups", self.restore_beside("--groups", 4))
+        self.assertIn("users_groups = 4\n", (self.folder / "beside.toml").read_text())
+        (self.folder / "beside.toml").write_text(self.config.replace("n0/data", "beside"))
+        refusal = self.run_program("node", "--config", self.folder / "beside.toml", code=1)
+        self.assertIn("users_groups is 2, and the data has 4", refusal)
+
+        for host in list(self.net.processes):
+            self.net.burn(host)
+        self.add_node(0, "--restore", "--groups", 12)
+        for number in range(1, 6):
+            self.add_node(number)
+        self.add_router()
+        self.wait_until_spread(6)
+        self.assertEqual(eventually(self.read_events), events)
+        self.require_lists(lists)
+        Load(EDGE, self.login.mint("anna"), "anna").finish()
+
+        # The backups of the two former groups still have these users, whichever group has them now.
+        erasures += [self.erase(person) for person in range(9, 17)]
+        self.operate("compact")
+        self.run_program("backup", "now")
+        for erasure, token in erasures:
+            self.assertFalse(require(f"{EDGE}/v1/me/export", token=token).get("events"))
+            self.assertEqual(self.list_pending_stores(erasure, token), {"backups"})
+        self.assertIn("is whole", self.run_program("backup", "verify"))
+
+        type(self).config = (self.folder / "n0/etc/node.toml").read_text()
+        self.assertIn("users-eu-11 is restored", self.restore_beside(data="twelve"))
+        shutil.rmtree(self.folder / "backup/eu/users-eu-11")
+        refusal = self.restore_beside(code=1, data="eleven")
+        self.assertIn("users-eu-11/manifest in the backup is missing", refusal)
 
 
 class TroubledMoves(GrowingDomain):
     """Each story begins where the one before has ended."""
-
-    def read_events(self):
-        tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
-        return [require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens]
 
     def count_groups(self, node):
         return len(list((self.folder / node).glob("data/snapshots/users-*/*")))
@@ -218,8 +336,7 @@ class TroubledMoves(GrowingDomain):
         self.operate("drain", "n1")
 
         def has_given_all_away():
-            groups = json.loads(self.operate("status", "--json", code=1))["groups"]
-            held = [group for group in groups if group["group"].startswith("users")]
+            held = self.list_groups(code=1)
             return all(member["node"] != "n1" for group in held for member in group["members"])
 
         eventually(has_given_all_away, 180)
@@ -244,9 +361,32 @@ class TroubledMoves(GrowingDomain):
         self.net.burn("n6")
         self.wait_until_spread(3)
 
-    def test_05_without_the_third_last_node_two_keep_every_row(self):
+    def test_05_two_nodes_join_at_once_and_each_receives_one_group_at_a_time(self):
+        hosts, shown = [self.invite_node(number) for number in (7, 8)], set()
+        for host in hosts:
+            self.net.plug(host, round_trip=0.05)
+        for host in hosts:
+            self.net.join(host, self.lines[host])
+
+        def have_all_arrived():
+            command = [PROGRAM, "cluster", "status", "--domain", "eu"]
+            text = subprocess.run(command, cwd=self.folder, capture_output=True, text=True).stdout
+            waiting = re.findall(r"(n[78]) \(waits for the snapshot\)", text)
+            if len(waiting) > len(set(waiting)):
+                raise RuntimeError(text)
+            shown.update(waiting, re.findall(r"(n[78]) \(learner, at entry \d+ of", text))
+            return all(self.count_groups(host) == 6 for host in hosts)
+
+        eventually(have_all_arrived, 180)
+        self.assertEqual(shown, set(hosts), "status shows no progress")
+        self.wait_until_spread(5, even=False)
+        for host in hosts:
+            self.operate("remove", host)
+            self.net.burn(host)
+        self.wait_until_spread(3)
+
+    def test_06_without_the_third_last_node_two_keep_every_row(self):
         self.operate("remove", "n2")
         self.net.burn("n2")
-        groups = json.loads(self.operate("status", "--json"))["groups"]
-        for group in (group for group in groups if group["group"].startswith("users")):
+        for group in self.list_groups():
             self.assertEqual([member["role"] for member in group["members"]], ["voter"] * 2, group)

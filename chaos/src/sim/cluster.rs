@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use super::SimError;
 use super::node::{BEGIN_MS, SimNode, read_clock};
 use super::router::EmbeddedRouter;
+use super::scale::{HUNDRED_NODES, TWELVE_DOMAINS, USERS_GROUPS};
 use super::scenario::Scenario;
 use super::staff::first_keys;
 use super::tap::LeakDetector;
@@ -53,10 +54,16 @@ const SPARE_NODES: [(&str, &str, &str); 2] =
 fn list_nodes(
     scenario: Scenario,
 ) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    let nodes = NODES
-        .into_iter()
-        .filter(move |(_, domain, _)| scenario != Scenario::DaysOfTwo || *domain != "in");
-    nodes.chain(MORE_NODES.into_iter().filter(move |_| scenario == Scenario::Moves))
+    let mut nodes = NODES.to_vec();
+    match scenario {
+        Scenario::DaysOfTwo => nodes.retain(|(_, domain, _)| *domain != "in"),
+        Scenario::Moves => nodes.extend(MORE_NODES),
+        Scenario::HundredNodes => {
+            nodes = HUNDRED_NODES.iter().map(|it| (&*it.name, it.domain, &*it.region)).collect();
+        }
+        _ => {}
+    }
+    nodes.into_iter()
 }
 
 /// The routers: name, domain, location.
@@ -135,7 +142,10 @@ fn create_files(root: &Path, seed: u64, scenario: Scenario) -> Result<ClusterFil
         dice.fill_bytes(&mut key);
         key
     };
-    let domains = ROUTERS.map(|(_, domain, _)| domain);
+    let mut domains = ROUTERS.map(|(_, domain, _)| domain).to_vec();
+    if scenario == Scenario::HundredNodes {
+        domains = TWELVE_DOMAINS.to_vec();
+    }
     let files = ClusterFiles::create(root, ISSUER, &domains, SERVICE, draw_key);
     let files = files.map_err(SimError::from_error)?;
     write_law(root, scenario)?;
@@ -156,14 +166,18 @@ fn plan_node(
     let members = Vec::from_iter((0..).zip(list_nodes(scenario)).map(to_place));
     let mut plan = files.plan_node(place, &members).map_err(SimError::from_error)?;
     let config = &mut plan.config;
-    config.users_groups = if scenario == Scenario::Moves { 3 } else { 1 };
     config.edge_url = Some(format!("http://{}.edge.sim", place.domain));
-    config.snapshot_every = SNAPSHOT_EVERY;
-    config.log_segment_bytes = SEGMENT_BYTES;
     // The shop starts short runs. An automatic one would have all rounds.
     config.learning.schedule = RetrainingSchedule::NEVER;
     config.cluster.finalize_upgrades = true;
-    config.storage.rewrite_period = REWRITE_PERIOD;
+    if scenario == Scenario::HundredNodes {
+        config.users_groups = USERS_GROUPS;
+    } else {
+        config.users_groups = if scenario == Scenario::Moves { 3 } else { 1 };
+        config.snapshot_every = SNAPSHOT_EVERY;
+        config.log_segment_bytes = SEGMENT_BYTES;
+        config.storage.rewrite_period = REWRITE_PERIOD;
+    }
     Ok(plan)
 }
 

@@ -40,7 +40,7 @@ pub struct SimArgs {
 }
 
 fn list_scenarios() -> PossibleValuesParser {
-    let scenarios = Scenario::ALL.into_iter().chain(Scenario::OF_DAYS).map(Scenario::name);
+    let scenarios = Scenario::ALL.into_iter().chain(Scenario::LONG).map(Scenario::name);
     PossibleValuesParser::new([ALL, KEPT].into_iter().chain(scenarios))
 }
 
@@ -157,6 +157,7 @@ impl ScenarioSummary {
                 self.cpu_s += outcome.cpu_s;
                 self.virtual_s += outcome.virtual_s;
                 self.run.add_outcome(&outcome);
+                self.run.notes.extend(outcome.figures);
                 for (promise, words) in &outcome.violations {
                     eprintln!("{} {seed}: {promise}: {words}", self.scenario.name());
                 }

@@ -13,6 +13,7 @@ pub mod node;
 pub mod observe;
 pub mod router;
 pub mod run;
+mod scale;
 pub mod scenario;
 pub mod seeds;
 pub mod shop;

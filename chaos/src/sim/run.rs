@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::checks::{ACKNOWLEDGED_LAW, erased, events, linearizable, pinned};
 use super::faults::{DAYS_MAX, FaultInjector, normal_link_faults};
 use super::observe::{GroupObserver, PromiseViolation};
+use super::scale::measure_cluster;
 use super::scenario::Scenario;
 use super::shop::{Shop, ShopTask};
 use super::shop_host::SimShopHost;
@@ -55,6 +56,8 @@ pub struct SimOutcome {
     pub virtual_s: f64,
     /// The number of bytes sent.
     pub bytes: u64,
+    /// The measurements of the scenario, in words.
+    pub figures: Vec<String>,
     /// The digest of the trace.
     pub trace: String,
     /// The processor time of the run, in seconds. It is that of the whole process, which simulates this run alone.
@@ -97,20 +100,24 @@ async fn run_simulation(
     let observer = GroupObserver::new(cluster.trace.clone());
     let mut faults = FaultInjector::new(scenario, seed, observer.clone());
     let shop = Shop::new(SimShopHost::new(&cluster), seed);
-    let checked = if Scenario::OF_DAYS.contains(&scenario) {
-        timeout(RUN_TIME_MAX * 2 + DAYS_MAX, play_days(&mut cluster, &observer, &mut faults)).await
-    } else {
-        timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &shop, &observer, &mut faults)).await
+    let checked = match scenario {
+        Scenario::DaysOfTwo | Scenario::DaysOfThree => {
+            let playing = play_days(&mut cluster, &observer, &mut faults);
+            timeout(RUN_TIME_MAX * 2 + DAYS_MAX, playing).await
+        }
+        Scenario::HundredNodes => {
+            let measured = timeout(RUN_TIME_MAX, measure_cluster(&mut cluster, &observer)).await;
+            measured.map(|it| it.map(|figures| CheckResult { figures, ..CheckResult::default() }))
+        }
+        _ => {
+            timeout(RUN_TIME_MAX, play_scenario(&mut cluster, &shop, &observer, &mut faults)).await
+        }
     };
     let late = || Err(SimError::Component(format!("it hangs after {} s", RUN_TIME_MAX.as_secs())));
     let checked = checked.unwrap_or_else(|_| late());
-    let CheckResult { mut found, operations, heal } = checked.unwrap_or_else(|error| {
+    let CheckResult { mut found, operations, heal, figures } = checked.unwrap_or_else(|error| {
         let words = format!("{error}\n{}", cluster.trace.last_lines());
-        CheckResult {
-            found: vec![("comes to its end", words)],
-            operations: 0,
-            heal: Duration::ZERO,
-        }
+        CheckResult { found: vec![("comes to its end", words)], ..CheckResult::default() }
     });
     found.extend(shop.list_wrong_refusals().into_iter().chain(observer.violations()));
     let (frames, bytes, digest) = cluster.leak_detector.summarize_traffic();
@@ -128,16 +135,19 @@ async fn run_simulation(
         heal_s: heal.as_secs_f64(),
         virtual_s: began.elapsed().as_secs_f64(),
         bytes,
+        figures,
         trace: cluster.trace.digest(),
         cpu_s: ProcessTime::now().as_duration().as_secs_f64(),
     };
     Ok((outcome, cluster.trace.text()))
 }
 
+#[derive(Default)]
 struct CheckResult {
     found: Vec<PromiseViolation>,
     operations: u64,
     heal: Duration,
+    figures: Vec<String>,
 }
 
 /// Starts all nodes, and loads the items and users of the workload.
@@ -170,7 +180,7 @@ async fn play_days(
     faults.cut_for_days(cluster).await?;
     faults.restart_crashed(cluster).await?;
     let found = pinned::check(cluster, &workload.ledger.lock_entries());
-    Ok(CheckResult { found, operations: 0, heal: Duration::ZERO })
+    Ok(CheckResult { found, ..CheckResult::default() })
 }
 
 async fn play_scenario(
@@ -277,7 +287,7 @@ async fn check_promises(
     found.extend(entries.violations.iter().map(|words| text_to_violation(words)));
     let operations =
         entries.operation_count() + histories.values().map(|h| h.len() as u64).sum::<u64>();
-    CheckResult { found, operations, heal }
+    CheckResult { found, operations, heal, figures: Vec::new() }
 }
 
 /// Returns the promise whose name begins the text of a violation.

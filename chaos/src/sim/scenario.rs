@@ -108,13 +108,15 @@ pub enum Scenario {
     DaysOfTwo,
     /// The same with three domains.
     DaysOfThree,
+    /// A hundred nodes in twelve domains are idle, and then get a new law. It measures both.
+    HundredNodes,
     /// All kinds of faults.
     Everything,
 }
 
 impl Scenario {
-    /// The scenarios that take days. They have no drawn faults, and run only by their names.
-    pub const OF_DAYS: [Self; 2] = [Self::DaysOfTwo, Self::DaysOfThree];
+    /// The scenarios that take long. They have no drawn faults, and run only by their names.
+    pub const LONG: [Self; 3] = [Self::DaysOfTwo, Self::DaysOfThree, Self::HundredNodes];
 
     /// All other scenarios.
     pub const ALL: [Self; 15] = [
@@ -155,6 +157,7 @@ impl Scenario {
             Self::Alone => "alone",
             Self::DaysOfTwo => "days-of-two",
             Self::DaysOfThree => "days-of-three",
+            Self::HundredNodes => "hundred-nodes",
             Self::Everything => "everything",
         }
     }
@@ -162,7 +165,7 @@ impl Scenario {
     /// Returns the scenario with this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain(Self::OF_DAYS).find(|scenario| scenario.name() == name)
+        Self::ALL.into_iter().chain(Self::LONG).find(|scenario| scenario.name() == name)
     }
 
     /// Returns the scenario that a seed chooses if all are requested.
@@ -185,7 +188,7 @@ impl Scenario {
     const fn fault_kinds(self) -> &'static [FaultKind] {
         use FaultKind as K;
         match self {
-            Self::Calm | Self::DaysOfTwo | Self::DaysOfThree => &[],
+            Self::Calm | Self::DaysOfTwo | Self::DaysOfThree | Self::HundredNodes => &[],
             Self::Power => &[K::PowerCut, K::PowerCutAtCall, K::PowerCutOfAll, K::Restart],
             Self::Partitions => {
                 &[K::Isolate, K::OneWay, K::Deaf, K::LeaderAlone, K::SomeWays, K::DomainCut]

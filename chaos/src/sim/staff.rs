@@ -35,6 +35,8 @@ const ATTEMPTS_MAX: usize = 900;
 const CUT_DOMAIN: &str = "in";
 /// Longer than an election and a roll-out together, and shorter than a lease on the packs.
 const CUT_DURATION: Duration = Duration::from_secs(8);
+/// Even rounds tighten by a suspension.
+const FIRST_SUSPENSION: u32 = 2;
 /// The first fault of a run has begun by this time.
 const LONG_CUT_BEGUN: Duration = Duration::from_secs(2);
 
@@ -97,7 +99,7 @@ impl SimStaff {
         if scenario == Scenario::Alone {
             // A lease shows only if a change misses one side. So the first one is a suspension, made during the cut.
             sleep(LONG_CUT_BEGUN).await;
-            round = 2;
+            round = FIRST_SUSPENSION;
         }
         while !is_stopped.load(Ordering::Relaxed) {
             checked += self.tighten_and_loosen(round).await?;
@@ -107,6 +109,13 @@ impl SimStaff {
         checked += join(self.cut_for_a_while(), self.tighten_and_loosen(round)).await.1?;
         self.wait_until_loosened().await?;
         Ok(checked)
+    }
+
+    /// Suspends an algorithm, and waits until that is reported as active.
+    pub(super) async fn suspend_and_confirm(&self) -> Result<(), String> {
+        let (id, _) = self.tighten(FIRST_SUSPENSION).await?;
+        self.wait_until_active(&id).await?;
+        self.check_answers().await.map(drop)
     }
 
     /// Returns the number of checked answers.

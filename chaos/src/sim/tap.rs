@@ -14,8 +14,18 @@ use super::trace::short_hex;
 /// The mark in everything that a user writes in a simulation.
 pub const CANARY_PREFIX: &str = "cnry-";
 
+/// The frames that one process has sent.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SentTraffic {
+    /// Their number.
+    pub frames: u64,
+    /// Their bytes.
+    pub bytes: u64,
+}
+
 #[derive(Default)]
 struct TrafficRecord {
+    by_sender: BTreeMap<NodeName, SentTraffic>,
     frames: u64,
     bytes: u64,
     /// The digest of all frames, in their order.
@@ -53,6 +63,8 @@ impl LeakDetector {
     pub fn inspect_traffic(&self, from: &NodeName, to: &NodeName, bytes: &[u8]) {
         let at = |name| self.domains.get(name).map_or("", String::as_str);
         let mut record = self.seen.lock();
+        let sent = record.by_sender.entry(from.clone()).or_default();
+        (sent.frames, sent.bytes) = (sent.frames + 1, sent.bytes + bytes.len() as u64);
         record.frames += 1;
         record.bytes += bytes.len() as u64;
         let digest = Sha256::new().chain_update(record.digest.to_be_bytes());
@@ -85,6 +97,11 @@ impl LeakDetector {
         let record = self.seen.lock();
         let unseen = record.keys.keys().filter(|key| !record.at_home.contains(*key));
         (unseen.map(|key| short_hex(key)).collect(), record.leaks.clone())
+    }
+
+    /// Returns what each process has sent since the last call.
+    pub fn take_sent_traffic(&self) -> BTreeMap<NodeName, SentTraffic> {
+        std::mem::take(&mut self.seen.lock().by_sender)
     }
 
     /// Returns the number of frames, the number of bytes, and a digest of both links and contents.

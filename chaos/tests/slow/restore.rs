@@ -100,13 +100,17 @@ async fn after_the_whole_workload_a_restored_cluster_has_all_that_the_lost_one_h
     })
     .await;
     assert!(stored["list_items at eu"].to_string().contains("-sku"), "{stored:?}");
-    shop.host.0.stop();
 
-    shop.host = RealHost(Cluster::start_with_flags(BINARY, &["--restore", folder]));
-    assert_eq!(replicas_agree::check(&shop.host.0).await, Vec::<String>::new());
-    assert_eq!(shop.find_lost_writes().await, []);
-    let restored = shop.describe_stored_data().await.unwrap();
-    for (place, value) in &stored {
-        assert_eq!(&restored[place], value, "{place}");
+    // The second restore divides the groups, and spreads them so that no node of eu has all.
+    for more in [&[][..], &["--groups", "6", "--nodes", "4"]] {
+        shop.host.0.stop();
+        let flags = [&["--restore", folder], more].concat();
+        shop.host = RealHost(Cluster::start_with_flags(BINARY, &flags));
+        assert_eq!(replicas_agree::check(&shop.host.0).await, Vec::<String>::new());
+        assert_eq!(shop.find_lost_writes().await, []);
+        let restored = shop.describe_stored_data().await.unwrap();
+        for (place, value) in &stored {
+            assert_eq!(&restored[place], value, "{place} {more:?}");
+        }
     }
 }

@@ -25,7 +25,7 @@ impl Default for InMemory {
             delay_max: Duration::from_millis(20),
             loss_rate: 0.05,
             retransmit_delay: Duration::from_millis(100),
-            disconnect_rate: 0.0,
+            ..LinkFaults::default()
         };
         Self { net: SimNetwork::new(7, faults), names: Mutex::default() }
     }

@@ -335,7 +335,8 @@ impl SimFrameSink {
         };
         self.guard.notify_tap(&frame.body);
         let faults = *self.guard.connection.network.faults.borrow();
-        match faults.draw_delivery(&mut self.rng) {
+        let receiver = self.guard.connection.identity(self.guard.side.other());
+        match faults.draw_delivery([self.guard.identity(), receiver], &mut self.rng) {
             Delivery::Delayed(delay) => {
                 // A stream keeps its order, so a late frame delays the frames behind it.
                 self.last_due = self.last_due.max(Instant::now() + delay);

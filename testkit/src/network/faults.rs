@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_core::rng::SplitMix64;
+use bailiwick_net::identity::ProcessIdentity;
 use tokio::time::Instant;
 
 /// The delay and loss of frames. The default has neither.
@@ -14,6 +15,8 @@ pub struct LinkFaults {
     pub delay_min: Duration,
     /// The longest delay of a frame that is not lost.
     pub delay_max: Duration,
+    /// The extra delay of a frame from one domain to another.
+    pub border_delay: Duration,
     /// The share of frames that are lost and then sent again, from 0 to 1.
     pub loss_rate: f64,
     /// The extra delay of a frame that is sent again.
@@ -32,13 +35,18 @@ pub(crate) enum Delivery {
 }
 
 impl LinkFaults {
-    pub(crate) fn draw_delivery(&self, rng: &mut SplitMix64) -> Delivery {
+    pub(crate) fn draw_delivery(
+        &self,
+        [from, to]: [&ProcessIdentity; 2],
+        rng: &mut SplitMix64,
+    ) -> Delivery {
         if rng.next_f64() < self.disconnect_rate {
             return Delivery::Disconnected;
         }
         let extra =
             if rng.next_f64() < self.loss_rate { self.retransmit_delay } else { Duration::ZERO };
-        Delivery::Delayed(rng.next_duration(self.delay_min, self.delay_max) + extra)
+        let border = if from.domain == to.domain { Duration::ZERO } else { self.border_delay };
+        Delivery::Delayed(rng.next_duration(self.delay_min, self.delay_max) + extra + border)
     }
 }
 

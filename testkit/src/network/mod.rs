@@ -243,16 +243,16 @@ impl SimState {
     /// Simulates one direction of a handshake.
     async fn deliver_handshake(
         &self,
-        from: &NodeName,
-        to: &NodeName,
+        from: &ProcessIdentity,
+        to: &ProcessIdentity,
         rng: &mut SplitMix64,
     ) -> Result<(), Disconnect> {
         let faults = *self.faults.borrow();
-        match faults.draw_delivery(rng) {
+        match faults.draw_delivery([from, to], rng) {
             Delivery::Delayed(delay) => sleep(delay).await,
             Delivery::Disconnected => return Err(Disconnect::TimedOut),
         }
-        self.wait_path_open(from, to).await;
+        self.wait_path_open(&from.name, &to.name).await;
         Ok(())
     }
 
@@ -271,8 +271,8 @@ impl SimState {
         let number = self.next_dial_number(&me.name, &peer.name);
         let names = [fnv1a_hash(me.name.as_str()), fnv1a_hash(peer.name.as_str())];
         let mut rng = SplitMix64::from_words(self.seed, &[names[0], names[1], number]);
-        self.deliver_handshake(&me.name, &peer.name, &mut rng).await?;
-        self.deliver_handshake(&peer.name, &me.name, &mut rng).await?;
+        self.deliver_handshake(me, peer, &mut rng).await?;
+        self.deliver_handshake(peer, me, &mut rng).await?;
         listener.sim_identity.check_accepted_by(me, &expected_peer)?;
         if dialer.peers.lock().is_revoked(&listener.sim_identity)
             || listener.peers.lock().is_revoked(&dialer.sim_identity)
