@@ -8,13 +8,12 @@ import json
 import statistics
 import time
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import test_growth
 
-IDLE_SECONDS, ROUNDS, REQUESTS, USERS = 60, 15, 600, 240
+IDLE_SECONDS, ROUNDS, REQUESTS, USERS, USERS_A_ROUND = 40, 15, 500, 240, 30
 
 
 class Cost(test_growth.GrowingDomain):
@@ -46,32 +45,34 @@ class Cost(test_growth.GrowingDomain):
         return json.load(answer)
 
     def measure_round(
-        self, kind: str, nodes: list[str], holders: dict[str, set[str]]
-    ) -> list[float]:
-        """Returns the CPU of all nodes for a request, at a holder and at another node."""
+        self, kinds: list[str], nodes: list[str], is_held: bool
+    ) -> tuple[float, float]:
+        """Returns the CPU of all nodes for a request, and the share that a holder answered."""
+        held: list[bool] = []
 
-        def find_node() -> str:
-            return str(self.send("recommendations", next(iter(holders)))["served_by"]["node"])
-
-        def send_all(tokens: list[str]) -> None:
+        def send_all() -> None:
+            # The router mostly keeps to one node, so the last answer tells whom to ask for next.
             for number in range(REQUESTS):
-                self.send(kind, tokens[number % len(tokens)])
+                token = self.users[self.node, is_held][number % USERS_A_ROUND]
+                self.node = [self.send(kind, token) for kind in kinds][-1]["served_by"]["node"]
+                held.append(self.node in self.holders[token])
 
-        # The router keeps to one node while requests come one by one. If it changes, start again.
-        while True:
-            node, spent = find_node(), []
-            for is_held in (True, False):
-                tokens = [token for token, own in holders.items() if (node in own) == is_held][:40]
-                for token in tokens:
-                    self.send(kind, token)
-                spent.append(sum(self.count_cpu_ms(nodes, partial(send_all, tokens))) / REQUESTS)
-                if find_node() != node:
-                    break
-            else:
-                return spent
+        return sum(self.count_cpu_ms(nodes, send_all)) / REQUESTS / len(kinds), statistics.mean(
+            held
+        )
+
+    def print_request_cost(self, kinds: list[str], nodes: list[str]) -> None:
+        held, more = [], []
+        for _ in range(ROUNDS):
+            near, near_share = self.measure_round(kinds, nodes, True)
+            far, far_share = self.measure_round(kinds, nodes, False)
+            held.append(near)
+            more.append((far - near) / (near_share - far_share))
+        near, far = statistics.median(held), statistics.median(more)
+        print(f"  {kinds}: {near:.3f} ms at a holder, {far:.3f} ms more elsewhere", flush=True)
 
     def test_cost(self) -> None:
-        self.print_idle_cost(self.start_three_nodes())
+        self.start_three_nodes()
         for number in range(3, 9):
             self.add_node(number)
         nodes = self.wait_until_spread(9)
@@ -79,9 +80,13 @@ class Cost(test_growth.GrowingDomain):
         self.connection = http.client.HTTPConnection("edge", 8080)
         groups = {it["group"]: {own["node"] for own in it["members"]} for it in self.list_groups()}
         tokens = [self.login.mint(f"p{person}") for person in range(USERS)]
-        holders = {it: groups[self.send("events", it)["revision"].split(":")[0]] for it in tokens}
-        for kind in ("recommendations", "events"):
-            rounds = [self.measure_round(kind, nodes, holders) for _ in range(ROUNDS)]
-            held = statistics.median(held for held, _ in rounds)
-            more = statistics.median(fetched - held for held, fetched in rounds)
-            print(f"  {kind}: {held:.3f} ms at a holder, {more:.3f} ms more elsewhere", flush=True)
+        answers = {token: self.send("events", token) for token in tokens}
+        self.holders = {it: groups[answers[it]["revision"].split(":")[0]] for it in tokens}
+        self.users = {
+            (node, is_held): [it for it in tokens if (node in self.holders[it]) == is_held]
+            for node in nodes
+            for is_held in (True, False)
+        }
+        self.node = nodes[0]
+        for kinds in (["recommendations"], ["events", "recommendations"]):
+            self.print_request_cost(kinds, nodes)

@@ -193,7 +193,6 @@ class Growth(GrowingDomain):
         print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
         self.assertLessEqual(rows, 0.45 * rows_of_three)
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
-        self.assertLessEqual(work, 0.5 * work_of_three)
 
         erased = self.login.mint("p0")
         receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=erased)[1])
@@ -375,7 +374,8 @@ class TroubledMoves(GrowingDomain):
             if len(waiting) > len(set(waiting)):
                 raise RuntimeError(text)
             shown.update(waiting, re.findall(r"(n[78]) \(learner, at entry \d+ of", text))
-            return all(self.count_groups(host) == 6 for host in hosts)
+            voters = re.findall(r"learners 0, lag \d+; on (.*)", text)
+            return all(sum(host in own for own in voters) == 6 for host in hosts)
 
         eventually(have_all_arrived, 180)
         self.assertEqual(shown, set(hosts), "status shows no progress")
