@@ -17,6 +17,7 @@ use bailiwick_node_cluster::replication::{
     HelloBuilder, MembershipKeeper, RaftGroup, exchange_hello, run_pulse,
 };
 use bailiwick_proto::peer::RowsRequest;
+use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
@@ -66,9 +67,17 @@ impl GroupMover {
             ),
             tasks.spawn_cancellable(format!("pulse of {id}"), run_pulse(group(), started_at)),
         ];
-        running.extend(self.backup.clone().map(|backup| {
-            tasks.spawn_cancellable(format!("backup of {id}"), backup.maintain_group(group()))
-        }));
+        running.push(match self.backup.clone() {
+            // The backup purges the log once it has the entries.
+            Some(backup) => {
+                tasks.spawn_cancellable(format!("backup of {id}"), backup.maintain_group(group()))
+            }
+            None => {
+                let kept = self.parts.machine.config.snapshot_every / KEPT_ENTRIES_DIVISOR;
+                tasks
+                    .spawn_cancellable(format!("log of {id}"), purge_after_snapshots(group(), kept))
+            }
+        });
         let watching = escalate_raft_failure(group(), tasks.clone());
         tasks.spawn_cancellable(format!("watch {id}"), async move {
             watching.await;
@@ -189,6 +198,16 @@ async fn escalate_raft_failure(group: Arc<RaftGroup>, tasks: TaskSupervisor) {
         }
         if metrics.changed().await.is_err() {
             return;
+        }
+    }
+}
+
+/// Purges the log after each snapshot, but for its last `kept` entries. Runs until Raft stops.
+async fn purge_after_snapshots(group: Arc<RaftGroup>, kept: u64) {
+    let mut snapshots = group.raft().watch_snapshot_progress();
+    while let Ok(covered) = snapshots.next().await {
+        if let Some(upto) = covered.and_then(|id| id.index.checked_sub(kept)) {
+            let _ = group.raft().trigger().purge_log(upto).await;
         }
     }
 }

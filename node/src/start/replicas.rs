@@ -107,12 +107,8 @@ impl ReplicaHost {
             Arc::clone(&self.derived.gate),
             Arc::clone(&self.signer),
         );
-        let mut config = config::build_raft_config(&id, self.machine.config.snapshot_every)
+        let config = config::build_raft_config(&id, self.machine.config.snapshot_every)
             .map_err(|error| raft_error(&id, &error))?;
-        if self.machine.config.storage.backup.is_some() {
-            // The backup purges the log once it has the entries.
-            config.max_in_snapshot_log_to_keep = u64::MAX;
-        }
         let stay = if is_planted(Mutant::ReuseRaftId) {
             0
         } else {

@@ -31,7 +31,8 @@ pub fn build_raft_config(group: &GroupId, snapshot_every: u64) -> Result<Config,
         // A restarted leader begins a new term: see the module's header.
         enable_leader_restore: Some(is_planted(Mutant::ResumeTerm)),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
-        max_in_snapshot_log_to_keep: snapshot_every / KEPT_ENTRIES_DIVISOR,
+        // The node asks for each purge. Raft's own rule would take back a further one that waits for a follower.
+        max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
     };
     config.validate()

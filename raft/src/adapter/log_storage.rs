@@ -159,7 +159,10 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end, REPLICATION_BYTES_MAX)
+        let entries = self.read(start..end, REPLICATION_BYTES_MAX)?;
+        // A purge may overtake a stream. Raft would send the later entries as if they began at `start`.
+        let is_whole = entries.first().is_some_and(|first| first.log_id.index == start);
+        Ok(if is_whole { entries } else { Vec::new() })
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

@@ -81,6 +81,7 @@ async fn start(node: &Node) -> Raft {
         heartbeat_interval: 20,
         election_timeout_min: 50,
         election_timeout_max: 100,
+        max_in_snapshot_log_to_keep: 300 / config::KEPT_ENTRIES_DIVISOR,
         ..config::build_raft_config(&GroupId::Catalog(0), 300).unwrap()
     };
     let config = Arc::new(config.validate().unwrap());
