@@ -126,6 +126,8 @@ rpc_methods! {
     StatementNotice = 284, "statement_notice";
     /// Asks a domain whether it is a user's former home.
     FormerHome = 285, "former_home";
+    /// Has a holder of a user's group answer the user's call.
+    ForwardedCall = 286, "forwarded_call";
 }
 
 fn code_to_service_number(code: u32) -> Option<u8> {

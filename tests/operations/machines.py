@@ -102,6 +102,11 @@ class Network:
         log = self.folder / f"{name}.log"
         self.processes[name] = Process(self.join_command(name, line), log, env)
 
+    def cut(self, name, others):
+        """Leaves a machine without a route to these others."""
+        for other in others:
+            shell(f"ip -n m{self.names[name]} route add unreachable 10.77.0.{self.names[other]}")
+
     def burn(self, name):
         shell(f"ip link del v{self.names.pop(name)}")
         self.processes.pop(name).kill()

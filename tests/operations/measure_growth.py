@@ -28,12 +28,14 @@ class Cost(test_growth.GrowingDomain):
         pairs = zip(before, self.read_cpu_ms(nodes), strict=True)
         return [sum(ms - old.get(task, 0) for task, ms in new.items()) for old, new in pairs]
 
-    def print_idle_cost(self, nodes: list[str]) -> None:
+    def print_idle_cost(self, nodes: list[str]) -> float:
+        """Returns the share of a core that all nodes take together."""
         self.settle_lists()
         time.sleep(20)
         spent = self.count_cpu_ms(nodes, lambda: time.sleep(IDLE_SECONDS))
         shares = sorted(round(ms / IDLE_SECONDS / 10, 2) for ms in spent)
         print(f"\n  idle, % of a core for each of {len(nodes)} nodes: {shares}", flush=True)
+        return sum(shares) / 100
 
     def send(self, kind: str, token: str) -> Any:
         event = {"id": str(time.time_ns()), "kind": "view", "item": "i1"}
@@ -44,49 +46,34 @@ class Cost(test_growth.GrowingDomain):
         assert answer.status == 200, answer.read()
         return json.load(answer)
 
-    def measure_round(
-        self, kinds: list[str], nodes: list[str], is_held: bool
-    ) -> tuple[float, float]:
-        """Returns the CPU of all nodes for a request, and the share that a holder answered."""
-        held: list[bool] = []
+    def measure_round(self, kinds: list[str], nodes: list[str], tokens: list[str]) -> float:
+        """Returns the CPU of all nodes for a request, without what they take while idle."""
 
         def send_all() -> None:
-            # The router mostly keeps to one node, so the last answer tells whom to ask for next.
             for number in range(REQUESTS):
-                token = self.users[self.node, is_held][number % USERS_A_ROUND]
-                self.node = [self.send(kind, token) for kind in kinds][-1]["served_by"]["node"]
-                held.append(self.node in self.holders[token])
+                for kind in kinds:
+                    self.send(kind, tokens[number % USERS_A_ROUND])
 
-        return sum(self.count_cpu_ms(nodes, send_all)) / REQUESTS / len(kinds), statistics.mean(
-            held
-        )
-
-    def print_request_cost(self, kinds: list[str], nodes: list[str]) -> None:
-        held, more = [], []
-        for _ in range(ROUNDS):
-            near, near_share = self.measure_round(kinds, nodes, True)
-            far, far_share = self.measure_round(kinds, nodes, False)
-            held.append(near)
-            more.append((far - near) / (near_share - far_share))
-        near, far = statistics.median(held), statistics.median(more)
-        print(f"  {kinds}: {near:.3f} ms at a holder, {far:.3f} ms more elsewhere", flush=True)
+        began = time.monotonic()
+        spent = sum(self.count_cpu_ms(nodes, send_all))
+        idle = self.idle_share * (time.monotonic() - began) * 1000
+        return (spent - idle) / REQUESTS / len(kinds)
 
     def test_cost(self) -> None:
         self.start_three_nodes()
         for number in range(3, 9):
             self.add_node(number)
         nodes = self.wait_until_spread(9)
-        self.print_idle_cost(nodes)
+        self.idle_share = self.print_idle_cost(nodes)
+        holders = self.keep_router_to_n0(nodes, USERS)
         self.connection = http.client.HTTPConnection("edge", 8080)
-        groups = {it["group"]: {own["node"] for own in it["members"]} for it in self.list_groups()}
-        tokens = [self.login.mint(f"p{person}") for person in range(USERS)]
-        answers = {token: self.send("events", token) for token in tokens}
-        self.holders = {it: groups[answers[it]["revision"].split(":")[0]] for it in tokens}
-        self.users = {
-            (node, is_held): [it for it in tokens if (node in self.holders[it]) == is_held]
-            for node in nodes
-            for is_held in (True, False)
-        }
-        self.node = nodes[0]
+        near = [token for token, own in holders.items() if "n0" in own]
+        far = [token for token, own in holders.items() if "n0" not in own]
         for kinds in (["recommendations"], ["events", "recommendations"]):
-            self.print_request_cost(kinds, nodes)
+            pairs = [
+                [self.measure_round(kinds, nodes, tokens) for tokens in (near, far)]
+                for _ in range(ROUNDS)
+            ]
+            held = statistics.median(here for here, _ in pairs)
+            more = statistics.median(there - here for here, there in pairs)
+            print(f"  {kinds}: {held:.3f} ms at a holder, {more:.3f} ms more elsewhere", flush=True)

@@ -4,11 +4,13 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from harness import PROGRAM, Load, Login, call, eventually, put_items, require
@@ -51,7 +53,8 @@ class GrowingDomain(unittest.TestCase):
 
     def add_router(self):
         words = ["--region", "eu-west", "--role", "router", "--location", "EU-DE"]
-        self.net.join("edge", self.operate("invite", *words).strip())
+        self.lines["edge"] = self.operate("invite", *words).strip()
+        self.net.join("edge", self.lines["edge"])
 
     def list_groups(self, code=0):
         groups = json.loads(self.operate("status", "--json", code=code))["groups"]
@@ -150,6 +153,21 @@ class GrowingDomain(unittest.TestCase):
         tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
         return [require(f"{EDGE}/v1/me/export", token=token)["events"] for token in tokens]
 
+    def keep_router_to_n0(self, nodes, people):
+        """Returns the token of each of these people with the holders of their group."""
+        self.net.cut("edge", set(nodes) - {"n0"})
+        self.net.processes["edge"].kill()
+        self.net.join("edge", self.lines["edge"])
+        groups = {it["group"]: {own["node"] for own in it["members"]} for it in self.list_groups()}
+        body = {"events": [{"id": "first", "kind": "view", "item": "i1"}]}
+
+        def find_holders(token):
+            answer = require(f"{EDGE}/v1/events", "POST", body, token)
+            return groups[answer["revision"].split(":")[0]]
+
+        tokens = [self.login.mint(f"p{person}") for person in range(people)]
+        return {token: eventually(partial(find_holders, token)) for token in tokens}
+
     def start_three_nodes(self, group_count=12, has_backup=False):
         scopes = "recommend,events,person,items:write,import"
         options = [*self.login.init_options(scopes), "--groups", group_count]
@@ -210,6 +228,38 @@ class Growth(GrowingDomain):
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
         self.assertFalse(require(f"{EDGE}/v1/me/export", token=erased).get("events"))
         self.assertEqual(self.settle_lists(), lists)
+
+
+class Forwarding(GrowingDomain):
+    def recommend(self, token):
+        slate = require(f"{EDGE}/v1/recommendations", "POST", {}, token)
+        return slate["served_by"]["node"], slate["decision"]["variant"]
+
+    def test_a_holder_answers_for_a_node_without_the_group_and_may_die_meanwhile(self):
+        self.start_three_nodes()
+        for number in range(3, 6):
+            self.add_node(number)
+        holders = self.keep_router_to_n0(self.wait_until_spread(6), 24)
+        token = next(token for token, own in holders.items() if "n0" not in own)
+        # The holder in the region of n0.
+        eventually(lambda: self.recommend(token) == ("n3", "profile_std"))
+
+        for consent in ["refused", "granted"] * 5:
+            require(f"{EDGE}/v1/me/consent", "PUT", {"consent": consent}, token)
+            self.assertEqual(self.recommend(token)[1] == "profile_std", consent == "granted")
+
+        eventually(lambda: self.recommend(token)[0] == "n3")
+        self.net.processes["n3"].child.send_signal(signal.SIGSTOP)
+        body = {"events": [{"id": "once", "kind": "view", "item": "i2"}]}
+        status, text = call(f"{EDGE}/v1/events", "POST", body, token)
+        self.assertEqual((status, json.loads(text).get("stored")), (202, "buffer@eu"), text)
+        eventually(lambda: self.recommend(token)[1] == "profile_std")
+        self.assertNotEqual(self.recommend(token)[0], "n3")
+        # It wakes up, and finds the call that it has missed.
+        self.net.processes["n3"].child.send_signal(signal.SIGCONT)
+        eventually(lambda: self.operate("compact"))
+        events = require(f"{EDGE}/v1/me/export", token=token)["events"]
+        self.assertEqual([event["id"] for event in events].count("once"), 1)
 
 
 class Division(GrowingDomain):

@@ -28,7 +28,7 @@ pub(super) struct VerifiedCaller {
     pub(super) is_present: bool,
     /// The token itself, to be shown to the user's home.
     pub(super) token: Option<String>,
-    /// The server key that came instead of a token. It never leaves this node.
+    /// The server key that came instead of a token. It never leaves this domain.
     pub(super) server_key: Option<String>,
     /// The kind of service of the calling app; `None` without a token or a key.
     pub(super) service: Option<Service>,
@@ -172,7 +172,16 @@ impl ServiceContext {
         method: &str,
         request: Request<T>,
     ) -> Result<(VerifiedCaller, T), Failure> {
-        let mut caller = self.verify_caller(read_caller(request.metadata())?)?;
+        Ok((self.admit_caller(method, read_caller(request.metadata())?)?, request.into_inner()))
+    }
+
+    /// Verifies the caller that a router has stated, for a method.
+    pub(super) fn admit_caller(
+        &self,
+        method: &str,
+        stated: edge::Caller,
+    ) -> Result<VerifiedCaller, Failure> {
+        let mut caller = self.verify_caller(stated)?;
         let rule = AccessRule::of_method(method);
         check_access(rule, caller.verified.as_ref())?;
         if matches!(rule, AccessRule::Scoped(scopes) if scopes.iter().all(|scope| scope.is_for_staff()))
@@ -198,7 +207,7 @@ impl ServiceContext {
         if is_personal {
             caller.require_token()?;
         }
-        Ok((caller, request.into_inner()))
+        Ok(caller)
     }
 
     /// Checks that a token's home is this domain's. It needs no lease, since staff must be able to mend the law.

@@ -7,19 +7,25 @@ use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer}
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
-    ErasureRequest, LedgerHead, ReceiptAnswer, ReceiptRequest, ReplayRequest, SliceErasureAnswer,
-    SliceErasureRequest, SliceNotice, SliceNoticeAnswer,
+    ErasureRequest, ForwardedCall, LedgerHead, ReceiptAnswer, ReceiptRequest, ReplayRequest,
+    SliceErasureAnswer, SliceErasureRequest, SliceNotice, SliceNoticeAnswer,
 };
-use bytes::Bytes;
+use bailiwick_proto::routes::PublicRequest as _;
+use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
+use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
+use prost::Message as _;
 
-use super::{AuditService, ClusterService, ErasureService, LawService, UserService};
+use super::events::EventsWay;
+use super::{
+    AuditService, ClusterService, ErasureService, LawService, RecommendService, UserService,
+};
 use crate::index_sync::IndexSync;
 use crate::learning::FederatedLearning;
-use crate::shards::answer_rows;
+use crate::shards::{answer_forwarded, answer_rows};
 use crate::start::{NodeComponents, NodeServices};
 
-fn decode_call<M: prost::Message + Default>(body: Bytes) -> Result<M, Failure> {
+fn decode_call<M: prost::Message + Default>(body: impl Buf) -> Result<M, Failure> {
     M::decode(body).map_err(Failure::invalid)
 }
 
@@ -31,6 +37,7 @@ fn unknown_method_failure(kind: &str, method: RpcMethod) -> Failure {
 /// Answers all calls from other nodes except those of Raft.
 pub struct PeerCallHandler {
     pub(crate) users: Arc<UserService>,
+    pub(crate) recommendations: Arc<RecommendService>,
     pub(crate) erasures: Arc<ErasureService>,
     pub(crate) cluster: Arc<ClusterService>,
     pub(crate) audit: Arc<AuditService>,
@@ -43,12 +50,35 @@ impl PeerCallHandler {
     pub(crate) fn new(components: &NodeComponents, services: &NodeServices) -> Self {
         Self {
             users: Arc::clone(&services.users),
+            recommendations: Arc::clone(&services.recommendations),
             erasures: Arc::clone(&services.erasures),
             cluster: Arc::clone(&services.cluster),
             audit: Arc::clone(&services.audit),
             law: Arc::clone(&services.law),
             learning: Arc::clone(&components.learning),
             index_sync: Arc::clone(&components.index_sync),
+        }
+    }
+
+    /// Answers a user's call that a peer has forwarded, and never forwards it again.
+    async fn answer_user(&self, call: &ForwardedCall) -> Result<Vec<u8>, Failure> {
+        let context = &self.cluster.context;
+        if self.cluster.is_warming_up() {
+            return Err(Failure::unavailable("this node has just started"));
+        }
+        context.require_policy_lease()?;
+        let caller = context.admit_caller(&call.method, decode_call(&*call.caller)?)?;
+        let request = &*call.request;
+        match call.method.as_str() {
+            RecommendRequest::METHOD => {
+                let answer = self.recommendations.recommend_for(&caller, decode_call(request)?);
+                Ok(answer.await?.encode_to_vec())
+            }
+            RecordEventsRequest::METHOD => {
+                let (events, request) = (&self.users.events, decode_call(request)?);
+                Ok(events.record_for(&caller, request, EventsWay::Group).await?.encode_to_vec())
+            }
+            _ => Err(Failure::invalid("this method is not forwarded")),
         }
     }
 
@@ -119,6 +149,12 @@ impl PeerCallHandler {
             RpcMethod::GroupRows => {
                 let node = (&self.cluster.groups, self.cluster.control.view().cluster_id);
                 answer_rows(node, from, decode_call(body)?).await
+            }
+            RpcMethod::ForwardedCall => {
+                let node = (&self.cluster.groups, self.cluster.control.view().cluster_id);
+                let (call, limits) = (decode_call(body)?, self.cluster.context.time_limits);
+                let answer = Box::pin(self.answer_user(&call));
+                answer_forwarded(node, (from, &call), limits.consent_age_max, answer).await
             }
             RpcMethod::NodeStatus => Ok(RpcReply::exported(&self.cluster.local_status())),
             other => self

@@ -1,5 +1,6 @@
-//! Both sides of the call that fetches rows from a holder of their group.
+//! The choice of a holder, and both sides of the call that fetches rows from it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The bytes of rows after which an answer ends.
 const PAGE_BYTES: usize = 512 << 10;
@@ -28,7 +29,9 @@ const TRAVEL_TIME_MAX: Duration = Duration::from_millis(200);
 /// The next holder is asked too if one is silent for this long.
 const SILENCE_MAX: Duration = Duration::from_millis(100);
 /// The longest wait of a holder for what the caller has already seen. Then it has the leader confirm its rows.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
+/// A holder that has failed is asked last for this long.
+const DOUBT_TIME: Duration = Duration::from_secs(10);
 
 /// Calls the nodes that hold one users group.
 pub(crate) struct HolderClient {
@@ -37,8 +40,8 @@ pub(crate) struct HolderClient {
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) statuses: Arc<PeerStatuses>,
     pub(crate) control: Arc<ControlState>,
-    /// The holder that answered last.
-    pub(crate) last_holder: Mutex<Option<NodeId>>,
+    /// When each holder last failed a call.
+    pub(crate) failed_at: Mutex<BTreeMap<NodeId, Instant>>,
     /// The newest log index that this node has seen. So it reads its own writes, as a replica does.
     pub(crate) seen_index: AtomicU64,
 }
@@ -48,22 +51,30 @@ impl HolderClient {
         self.seen_index.fetch_max(index, Ordering::Relaxed);
     }
 
-    /// Returns the peers that have the group, the likeliest first. Each node begins at another one.
-    fn list_holders(&self, name: &String) -> Vec<NodeId> {
-        let mut holders = self.statuses.select_peers(|hello| {
-            hello.stays.contains_key(name).then(|| !hello.served_groups.contains(name))
+    pub(super) fn note_failure(&self, holder: NodeId) {
+        self.failed_at.lock().insert(holder, Instant::now());
+    }
+
+    /// Returns the peers that have the group, each with whether it is likely to answer. Those come first, and among them
+    /// the ones of this region. Each node begins at another one.
+    pub(super) fn list_holders(&self, name: &String) -> Vec<(NodeId, bool)> {
+        let peers = self.statuses.select_peers(|hello| {
+            hello.stays.contains_key(name).then(|| hello.served_groups.contains(name))
         });
-        let (own, last) = (self.mesh.local_identity(), self.last_holder.lock().clone());
-        holders.retain(|(_, peer)| peer.domain == own.domain);
-        holders.sort_by_key(|(is_moving, peer)| {
-            (
-                Some(peer) != last.as_ref(),
-                *is_moving,
-                !self.mesh.has_link(peer),
-                peer.name < own.name,
-            )
+        let (own, view) = (self.mesh.local_identity(), self.control.view());
+        let mut failed_at = self.failed_at.lock();
+        failed_at.retain(|_, at| at.elapsed() < DOUBT_TIME);
+        let judge = |(serves, peer): (bool, NodeId)| {
+            let is_sound = serves && !failed_at.contains_key(&peer) && self.mesh.has_link(&peer);
+            (peer, is_sound)
+        };
+        let domestic = peers.into_iter().filter(|(_, peer)| peer.domain == own.domain);
+        let mut holders = Vec::from_iter(domestic.map(judge));
+        holders.sort_by_key(|(peer, is_sound)| {
+            let is_far = view.nodes.get(peer).is_none_or(|it| it.site.region != own.region);
+            (!is_sound, !self.mesh.has_link(peer), is_far, peer.name < own.name)
         });
-        holders.into_iter().map(|(_, peer)| peer).collect()
+        holders
     }
 
     /// Returns the first answer that is as new as the request says.
@@ -77,9 +88,7 @@ impl HolderClient {
         request.seen_index = self.seen_index.load(Ordering::Relaxed);
         let limit = within + TRAVEL_TIME_MAX;
         let found = timeout(limit, self.ask_holders(&request, limit)).await.ok().flatten();
-        let (holder, answer) =
-            found.ok_or_else(|| GroupError::NoLeader { group: self.group.clone() })?;
-        *self.last_holder.lock() = Some(holder);
+        let answer = found.ok_or_else(|| GroupError::NoLeader { group: self.group.clone() })?;
         // After `cluster recover`, the log may be shorter than it was.
         if answer.applied < request.seen_index {
             let (seen, order) = (request.seen_index, Ordering::Relaxed);
@@ -89,31 +98,45 @@ impl HolderClient {
         Ok(answer)
     }
 
-    async fn ask_holders(
-        &self,
-        request: &RowsRequest,
-        limit: Duration,
-    ) -> Option<(NodeId, RowsAnswer)> {
+    async fn ask_holders(&self, request: &RowsRequest, limit: Duration) -> Option<RowsAnswer> {
+        let listed = self.list_holders(&request.group);
         let (mut holders, mut calls) =
-            (self.list_holders(&request.group).into_iter(), FuturesUnordered::new());
-        let ask = |holder: NodeId| async move {
+            (listed.clone().into_iter().enumerate(), FuturesUnordered::new());
+        let ask = |(turn, (holder, _)): (usize, (NodeId, bool))| async move {
             let call = (RpcMethod::GroupRows, request.encode_to_vec());
             let answer: RowsAnswer = call_domestic(&self.mesh, &holder, call, limit).await?;
             let is_enough = answer.applied >= request.index_min
                 && (!request.wants_barrier || answer.age_ms == Some(0))
                 && answer.cluster_id == self.control.view().cluster_id;
-            is_enough.then_some((holder, answer))
+            is_enough.then_some((turn, answer))
         };
         let patience = if request.is_scan { limit / 4 } else { SILENCE_MAX };
         loop {
             calls.extend(holders.next().map(&ask));
             match timeout(patience, calls.next()).await {
-                Ok(Some(Some(found))) => return Some(found),
+                Ok(Some(Some((turn, answer)))) => {
+                    listed.iter().take(turn).for_each(|(slow, _)| self.note_failure(slow.clone()));
+                    return Some(answer);
+                }
                 Ok(None) => return None,
                 Ok(Some(None)) | Err(_) => {}
             }
         }
     }
+}
+
+/// Returns the users group that a peer of this domain names.
+pub(super) fn find_served_group(
+    groups: &RaftGroups,
+    from: &VerifiedPeer,
+    name: &str,
+) -> Result<Arc<RaftGroup>, Failure> {
+    if !from.is_domestic() {
+        return Err(Failure::new(ErrorKind::Refused, "rows stay in their domain"));
+    }
+    let group = name.parse().ok().filter(|id: &GroupId| id.pinned_to().is_some());
+    let group = group.and_then(|id| groups.get_served(&id));
+    group.ok_or_else(|| Failure::unavailable("this node does not serve the group"))
 }
 
 /// Answers a peer's call for rows.
@@ -122,12 +145,7 @@ pub(crate) async fn answer_rows(
     from: &VerifiedPeer,
     request: RowsRequest,
 ) -> Result<RpcReply, Failure> {
-    if !from.is_domestic() {
-        return Err(Failure::new(ErrorKind::Refused, "rows stay in their domain"));
-    }
-    let group = request.group.parse().ok().filter(|id: &GroupId| id.pinned_to().is_some());
-    let group = group.and_then(|id| groups.get_served(&id));
-    let group = group.ok_or_else(|| Failure::unavailable("this node does not serve the group"))?;
+    let group = find_served_group(groups, from, &request.group)?;
     let within = Duration::from_millis(request.wait_ms.into());
     let is_behind = group.wait_applied(request.seen_index, CATCH_UP_TIMEOUT).await.is_err();
     group.wait_applied(request.index_min, within).await?;

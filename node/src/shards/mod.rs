@@ -1,13 +1,15 @@
 //! The users of this domain, in one shard per users group. Any node reaches all of them.
 //!
 //! ```text
-//! service ── GroupAccess ─┬─ this node's replica, if it serves the group
-//!                         └─ HolderClient ── sealed rows ──> a holder; commands ──> the leader
+//! service ─┬─ GroupAccess ─┬─ this node's replica, if it serves the group
+//!          │               └─ HolderClient ── sealed rows ──> a holder; commands ──> the leader
+//!          └─ HolderClient ── a whole call for a list or with events ──> a holder
 //! ```
-//! A request stays on the node that got it, which decides, opens the rows and ranks. So that work spreads as the
-//! routers spread it, and a merge or an import may touch any groups.
+//! Other calls stay on the node that got them, which fetches rows. So a merge or an import may touch any groups. A call
+//! that no holder takes goes this way too.
 
 mod access;
+mod forwarding;
 mod holder_calls;
 mod open_users;
 
@@ -21,6 +23,7 @@ use bailiwick_proto::store::ChangeOrigin;
 use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
+pub(crate) use self::forwarding::{Forwarded, answer_forwarded};
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
 pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::RaftGroups;
@@ -87,10 +90,24 @@ impl UserShards {
         self.shard_at(self.secret.slot_of(user).get().into(), Some(*user))
     }
 
+    /// Returns whether some group is not served on this node.
+    pub(crate) fn lacks_groups(&self) -> bool {
+        self.parts.iter().any(|parts| self.groups.get_served(parts.cipher.group()).is_none())
+    }
+
+    /// Returns the way to the holders of a user's group.
+    pub(crate) fn holders_of(&self, user: &UserKey) -> &HolderClient {
+        &self.parts_at(self.secret.slot_of(user).get().into()).holders
+    }
+
+    fn parts_at(&self, number: usize) -> &ShardParts {
+        // INVARIANT: a configuration has at least one users group.
+        self.parts.get(number % self.parts.len()).unwrap_or_else(|| unreachable!())
+    }
+
     /// Returns the shard of any number. Numbers beyond the last group begin again at the first.
     pub(crate) fn shard_at(&self, number: usize, user: Option<UserKey>) -> UserShard {
-        // INVARIANT: a configuration has at least one users group.
-        let parts = self.parts.get(number % self.parts.len()).unwrap_or_else(|| unreachable!());
+        let parts = self.parts_at(number);
         let group = GroupAccess::new(Arc::clone(&parts.holders), user).into();
         UserShard { group, cipher: Arc::clone(&parts.cipher), builder: Arc::clone(&parts.builder) }
     }

@@ -388,7 +388,7 @@ impl StartContext<'_> {
                 mesh: Arc::clone(&self.mesh),
                 statuses: Arc::clone(statuses),
                 control: Arc::clone(&derived.control),
-                last_holder: Default::default(),
+                failed_at: Default::default(),
                 seen_index: 0.into(),
             };
             let entropy = Box::new(Arc::clone(&self.environment.entropy));

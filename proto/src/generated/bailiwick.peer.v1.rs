@@ -75,6 +75,33 @@ pub struct Hello {
     #[prost(string, repeated, tag = "18")]
     pub served_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// A user's call, for a node of the same domain that holds the user's group. That node verifies the caller again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardedCall {
+    #[prost(uint64, tag = "1")]
+    pub cluster_id: u64,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// As in RowsRequest.
+    #[prost(uint64, tag = "3")]
+    pub seen_index: u64,
+    /// The encoded bailiwick.edge.v1.Caller, as the router has stated it.
+    #[prost(bytes = "vec", tag = "4")]
+    pub caller: ::prost::alloc::vec::Vec<u8>,
+    /// A public method, such as Events/Record.
+    #[prost(string, tag = "5")]
+    pub method: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "6")]
+    pub request: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardedAnswer {
+    #[prost(bytes = "vec", tag = "1")]
+    pub response: ::prost::alloc::vec::Vec<u8>,
+    /// The index that the holder has applied by the end of the call.
+    #[prost(uint64, tag = "2")]
+    pub applied: u64,
+}
 /// Asks a node of the same domain for rows of a users group that it holds. The rows stay sealed.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RowsRequest {
@@ -705,6 +732,11 @@ pub struct ListsStamp {
     /// The number of their interactions.
     #[prost(uint64, tag = "5")]
     pub interactions: u64,
+    /// The time and the interactions of the build that has learned the blends.
+    #[prost(int64, tag = "6")]
+    pub blends_ms: i64,
+    #[prost(uint64, tag = "7")]
+    pub blends_interactions: u64,
 }
 /// Asks a node of the same domain for its lists. It answers with the chunks of a SharedLists, or with none if it has
 /// the same lists.

@@ -80,14 +80,24 @@ pub(crate) async fn call_peer(
 pub async fn call_domestic<A: prost::Message + Default>(
     mesh: &Mesh,
     node: &NodeId,
-    (method, message): (RpcMethod, Vec<u8>),
+    call: (RpcMethod, Vec<u8>),
     timeout: Duration,
 ) -> Option<A> {
+    A::decode(try_domestic(mesh, node, call, timeout).await?.ok()?).ok()
+}
+
+/// Does the same, and tells how the call has failed. `None` if it could not be sent.
+pub async fn try_domestic(
+    mesh: &Mesh,
+    node: &NodeId,
+    (method, message): (RpcMethod, Vec<u8>),
+    timeout: Duration,
+) -> Option<Result<Bytes, CallError>> {
     let link = tokio::time::timeout(DIAL_TIMEOUT, mesh.get_or_dial(node)).await.ok()?.ok()?;
     let message = Pinned::new(mesh.local_identity().domain.clone(), message);
     let cleared = clear_for_peer(&message, &PeerDomain::new(node.domain.clone())).ok()?;
     let target = RpcTarget::without_group(method);
-    A::decode(link.as_domestic()?.call_pinned(target, cleared, timeout).await.ok()?).ok()
+    Some(link.as_domestic()?.call_pinned(target, cleared, timeout).await)
 }
 
 fn placement_error(

@@ -45,7 +45,7 @@ pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
         ticks.tick().await;
         if !learning.leads_domain() {
             match learning.fetch_lists().await {
-                Ok(()) => (builder, fetched_at) = (ListsBuilder::default(), Instant::now()),
+                Ok(()) => (builder, fetched_at) = (ListsBuilder::adopt(&learning), Instant::now()),
                 Err(failure) => tracing::debug!(%failure, "the lists were not fetched"),
             }
             if fetched_at.elapsed() < SILENCE_MAX {
@@ -69,7 +69,6 @@ struct BuildTerms {
 }
 
 struct LatestBuild {
-    terms: BuildTerms,
     /// The log indexes of the users groups, and that of the catalog.
     positions: (BTreeMap<String, u64>, u64),
     ended_at: Instant,
@@ -80,18 +79,25 @@ struct LatestBuild {
 #[derive(Default)]
 struct ListsBuilder {
     latest: Option<LatestBuild>,
-    /// The time at which the blends were learned, and the number of interactions then.
-    blends_learned: Option<(Instant, u64)>,
+    /// The terms of the served lists.
+    terms: Option<BuildTerms>,
 }
 
 impl ListsBuilder {
+    /// Goes on from fetched lists. So the blends, and with them the order of items, stay when the lead moves.
+    fn adopt(learning: &FederatedLearning) -> Self {
+        let served = learning.lists_stamp().unwrap_or_default();
+        let terms = Some(learning.read_build_terms(&served)).filter(|it| it.run == served.run);
+        Self { latest: None, terms }
+    }
+
     async fn build_if_due(&mut self, learning: &Arc<FederatedLearning>) -> Result<(), Failure> {
         let served = learning.lists_stamp().unwrap_or_default();
         let terms = learning.read_build_terms(&served);
         let shards = learning.shards.list();
         try_join_all(Vec::from_iter(shards.iter().map(|shard| shard.group.open()))).await?;
         let positions = (read_positions(&shards), learning.catalog.applied_index());
-        let has_same_terms = self.latest.as_ref().is_some_and(|latest| latest.terms == terms);
+        let has_same_terms = self.terms.as_ref() == Some(&terms);
         let is_wanted = learning.are_lists_wanted.swap(false, Ordering::Relaxed);
         let is_resting = |latest: &LatestBuild| {
             !(is_wanted && latest.positions != positions)
@@ -111,20 +117,17 @@ impl ListsBuilder {
             positions: read_positions(&shards),
             ..served
         };
-        let outdated_from = match self.blends_learned {
-            Some((at, interactions)) if has_same_terms && at.elapsed() < BLENDS_AGE_MAX => {
-                interactions * 3 / 2 + 1
-            }
-            _ => 0,
-        };
+        let blends_age = Duration::from_millis(built_ms.abs_diff(stamp.blends_ms));
+        let are_blends_recent = has_same_terms && blends_age < BLENDS_AGE_MAX;
         let (began, limits) = (Instant::now(), terms.limits.clone());
         let mut draft = learning.draft_lists(shards, limits, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
-        let interactions = draft.lists.stamp.interactions;
-        let learns_blends = interactions >= outdated_from;
         let learn = move |learning: &FederatedLearning| {
-            if learns_blends {
+            let ListsStamp { interactions, blends_interactions, .. } = draft.lists.stamp;
+            if !are_blends_recent || interactions > blends_interactions * 3 / 2 {
                 draft.lists.blends = learning.learn_blends(&draft)?;
+                let stamp = &mut draft.lists.stamp;
+                (stamp.blends_ms, stamp.blends_interactions) = (built_ms, interactions);
             }
             Ok(Arc::new(draft.lists))
         };
@@ -134,10 +137,8 @@ impl ListsBuilder {
             Ok(())
         };
         learning.run_urgently(serve).await?;
-        if learns_blends {
-            self.blends_learned = Some((Instant::now(), interactions));
-        }
-        self.latest = Some(LatestBuild { terms, positions, ended_at: Instant::now(), pause });
+        self.terms = Some(terms);
+        self.latest = Some(LatestBuild { positions, ended_at: Instant::now(), pause });
         Ok(())
     }
 }

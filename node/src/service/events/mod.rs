@@ -26,7 +26,9 @@ use bailiwick_core::policy::{
     ApplicableLaw, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
     decide_with,
 };
+use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;
 use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
@@ -52,6 +54,7 @@ use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
+use crate::shards::Forwarded;
 
 /// The events of one request that are not stored yet.
 struct PendingEvents {
@@ -85,6 +88,14 @@ impl PendingEvents {
             .iter()
             .try_for_each(|event| self.shard.group.require_log_version(version_needed(event)))
     }
+}
+
+/// Where a user's events go first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EventsWay {
+    Group,
+    /// A holder may have stored them. The group drops such repeats when the buffer delivers them.
+    Buffer,
 }
 
 /// The reason why a group did not store events.
@@ -126,13 +137,34 @@ impl Events for EventService {
         &self,
         request: Request<v1::RecordEventsRequest>,
     ) -> RpcResult<v1::RecordEventsResponse> {
-        let (caller, request) = self.context.accept(request)?;
+        let (stated, request) = (read_caller(request.metadata())?, request.into_inner());
+        let caller = self.context.admit_caller(v1::RecordEventsRequest::METHOD, stated.clone())?;
         if caller.verified.is_none() {
             return Ok(Response::new(self.record_guest_events(&caller, request).await?));
         }
+        let within = self.context.time_limits.events_timeout;
+        Ok(Response::new(match self.users.forward(&caller, (stated, &request), within).await {
+            Forwarded::Answered(answer) => answer,
+            Forwarded::Declined => self.record_for(&caller, request, EventsWay::Group).await?,
+            Forwarded::Uncertain => {
+                let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
+                buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+            }
+        }))
+    }
+}
+
+impl EventService {
+    /// Records a user's events, and counts their reactions to lists.
+    pub(super) async fn record_for(
+        &self,
+        caller: &VerifiedCaller,
+        request: v1::RecordEventsRequest,
+        way: EventsWay,
+    ) -> Result<v1::RecordEventsResponse, Failure> {
         let mut batch = validate::validate_events(request.clone())?;
         let errors = std::mem::take(&mut batch.errors);
-        let mut response = self.record_events(&caller, batch).await?;
+        let mut response = self.record_events(caller, batch, way).await?;
         response.errors.extend(errors);
         // The events are safe. If the report misses them, sending them again would only find duplicates.
         if response.accepted > 0 {
@@ -141,16 +173,15 @@ impl Events for EventService {
                 tracing::debug!("the report may miss some reactions");
             }
         }
-        Ok(Response::new(response))
+        Ok(response)
     }
-}
 
-impl EventService {
     /// Stores the events where the decision allows it, or buffers them.
     async fn record_events(
         &self,
         caller: &VerifiedCaller,
         batch: EventBatch,
+        way: EventsWay,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let verified = caller.require_scope(TokenScope::Events)?;
         let law = match self.context.require_law(&verified.home, &caller.location) {
@@ -180,7 +211,9 @@ impl EventService {
         let user =
             self.users.load_user_context(caller, Some(&pending.user()), receipt, &law).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
-        if user.home_status == HomeStatus::Unreachable && self.is_home(&law) {
+        if (way == EventsWay::Buffer || user.home_status == HomeStatus::Unreachable)
+            && self.is_home(&law)
+        {
             return self.buffer_events(&law, pending, facts).await;
         }
         facts = self.add_stored_facts(&pending, facts)?;

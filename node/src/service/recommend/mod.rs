@@ -25,7 +25,9 @@ use bailiwick_node_ranking::recommend::{
     recommend_items, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::{append_rough_items, release_popular_items, release_shared_counts};
+use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::store::{ExploredItem, ListLabel};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::recommendations_server::Recommendations;
@@ -43,7 +45,7 @@ use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
 use crate::keys::TOKEN_GRACE_MS;
-use crate::shards::OpenUser;
+use crate::shards::{Forwarded, OpenUser};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;
@@ -101,9 +103,14 @@ impl Recommendations for RecommendService {
         &self,
         request: Request<v1::RecommendRequest>,
     ) -> RpcResult<v1::RecommendResponse> {
-        let accept = || self.context.accept(request);
-        let (caller, request) = self.context.stage_meter.run_stage(RequestStage::Token, accept)?;
-        Ok(Response::new(self.recommend_for(&caller, request).await?))
+        let (stated, request) = (read_caller(request.metadata())?, request.into_inner());
+        let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
+        let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
+        let within = self.context.time_limits.read_timeout;
+        Ok(Response::new(match self.users.forward(&caller, (stated, &request), within).await {
+            Forwarded::Answered(answer) => answer,
+            _ => self.recommend_for(&caller, request).await?,
+        }))
     }
 
     async fn recommend_batch(
@@ -117,7 +124,7 @@ impl Recommendations for RecommendService {
 
 impl RecommendService {
     /// Answers one request.
-    async fn recommend_for(
+    pub(super) async fn recommend_for(
         &self,
         caller: &VerifiedCaller,
         request: v1::RecommendRequest,

@@ -1,6 +1,7 @@
 //! Access to users: in the shards of this domain, or abroad by a signed consent receipt.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bailiwick_auth::{KeyMode, TokenRefusal, VerifiedToken, check_access};
 use bailiwick_core::error_kind::ErrorKind;
@@ -14,15 +15,18 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{
     BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
 };
+use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::routes::AccessRule;
+use bailiwick_proto::routes::{AccessRule, PublicRequest};
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
+use prost::Message;
 
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
+use crate::shards::Forwarded;
 
 /// A command is built again at most this often. Each time, the user was erased while it was built.
 pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
@@ -163,6 +167,24 @@ impl UserAccess {
             ),
         };
         Failure::new(ErrorKind::Refused, words)
+    }
+
+    /// Has a holder answer the call of a user who is at home here, if this node lacks the user's group.
+    pub(in crate::service) async fn forward<T: PublicRequest + Message, A: Message + Default>(
+        &self,
+        caller: &VerifiedCaller,
+        call: (edge::Caller, &T),
+        within: Duration,
+    ) -> Forwarded<A> {
+        let (Some((issuer, subject)), true) = (caller.user_identity(), self.shards.lacks_groups())
+        else {
+            return Forwarded::Declined;
+        };
+        if self.require_local_home(caller).is_err() {
+            return Forwarded::Declined;
+        }
+        let holders = self.shards.holders_of(&self.shards.user_key(issuer, subject));
+        Box::pin(holders.forward(call, within)).await
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.

@@ -1,0 +1,90 @@
+//! Both sides of a user's call that goes on to a holder of the user's group. A call is forwarded at most once.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::pinned::Pinned;
+use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_node_cluster::replication::RaftGroups;
+use bailiwick_node_cluster::replication::wire::try_domestic;
+use bailiwick_proto::edge::Caller;
+use bailiwick_proto::failure::Failure;
+use bailiwick_proto::peer::{ForwardedAnswer, ForwardedCall};
+use bailiwick_proto::routes::PublicRequest;
+use prost::Message;
+
+use super::holder_calls::{CATCH_UP_TIMEOUT, HolderClient, find_served_group};
+
+/// The end of an attempt to forward a call.
+pub(crate) enum Forwarded<A> {
+    Answered(A),
+    /// No holder has acted on the call. This node answers it, and finds any fault in it by itself.
+    Declined,
+    /// The holder may have acted on the call, or may still do so.
+    Uncertain,
+}
+
+impl HolderClient {
+    /// Has a holder answer the call, unless this node serves the group or doubts all holders.
+    pub(crate) async fn forward<T: PublicRequest + Message, A: Message + Default>(
+        &self,
+        (caller, request): (Caller, &T),
+        within: Duration,
+    ) -> Forwarded<A> {
+        if self.groups.get_served(&self.group).is_some() {
+            return Forwarded::Declined;
+        }
+        let group = self.group.to_string();
+        let Some((holder, true)) = self.list_holders(&group).into_iter().next() else {
+            return Forwarded::Declined;
+        };
+        let call = ForwardedCall {
+            cluster_id: self.control.view().cluster_id,
+            group,
+            seen_index: self.seen_index.load(Ordering::Relaxed),
+            caller: caller.encode_to_vec(),
+            method: T::METHOD.to_owned(),
+            request: request.encode_to_vec(),
+        };
+        let call = (RpcMethod::ForwardedCall, call.encode_to_vec());
+        let error = match try_domestic(&self.mesh, &holder, call, within).await {
+            None => return Forwarded::Declined,
+            Some(Ok(reply)) => {
+                let Ok(answer) = ForwardedAnswer::decode(reply) else {
+                    return Forwarded::Uncertain;
+                };
+                self.note_index(answer.applied);
+                return A::decode(&*answer.response)
+                    .map_or(Forwarded::Uncertain, Forwarded::Answered);
+            }
+            Some(Err(error)) => error,
+        };
+        let is_uncertain = matches!(error.kind(), ErrorKind::Uncertain | ErrorKind::Broken);
+        if is_uncertain || error.kind() == ErrorKind::Unavailable {
+            self.note_failure(holder);
+        }
+        if is_uncertain { Forwarded::Uncertain } else { Forwarded::Declined }
+    }
+}
+
+/// Replies to a forwarded call with what `answer` returns. A replica that is behind declines at once: the peer can
+/// still get newer rows from another holder.
+pub(crate) async fn answer_forwarded(
+    (groups, cluster_id): (&RaftGroups, u64),
+    (from, call): (&VerifiedPeer, &ForwardedCall),
+    age_max: Duration,
+    answer: impl Future<Output = Result<Vec<u8>, Failure>>,
+) -> Result<RpcReply, Failure> {
+    let group = find_served_group(groups, from, &call.group)?;
+    if call.cluster_id != cluster_id
+        || group.wait_applied(call.seen_index, CATCH_UP_TIMEOUT).await.is_err()
+        || group.ensure_fresh(age_max, CATCH_UP_TIMEOUT).await.is_err()
+    {
+        return Err(Failure::unavailable("this replica may be out of date"));
+    }
+    let response = answer.await?;
+    let applied = *group.reader().watch_applied_index().borrow();
+    let reply = ForwardedAnswer { response, applied }.encode_to_vec();
+    Ok(RpcReply::Pinned(Pinned::new(from.domain().clone(), reply.into())))
+}
