@@ -40,8 +40,8 @@ impl Default for IndexOptions {
     fn default() -> Self {
         Self {
             links_max: 21,
-            ef_construction: 40,
-            ef_refine: 200,
+            ef_construction: 28,
+            ef_refine: 180,
             ef: 96,
             threads: 2,
             merge_rows_min: 4096,

@@ -19,7 +19,7 @@ use crate::graph::candidates::NODES_MAX;
 use crate::graph::dedup::group_equal_rows;
 use crate::graph::early_stop::DistanceProfile;
 use crate::graph::links::NeighborGraph;
-use crate::graph::prune::prune_links;
+use crate::graph::prune::PruneScratch;
 use crate::graph::reorder::{breadth_first_order, renumber_links};
 use crate::graph::{build, inner_product};
 use crate::memory::huge_pages::HugePageBuf;
@@ -89,7 +89,7 @@ impl FrozenIndex {
         }
         let vectors =
             Matrix::gather(&input.vectors, groups.iter().filter_map(|g| g.first()).copied());
-        let among = || older.links_between_kept(&kept, vectors.view(), options.links_max);
+        let among = || older.links_between_kept(&kept, options.links_max);
         let old_links =
             if rebuild { Vec::new() } else { build::run_in_thread_pool(options, among)? };
         let (built, order) = graph_vectors(space.metric, vectors.view());
@@ -186,12 +186,7 @@ impl FrozenIndex {
 
     /// The links between the kept nodes. The position in `kept` is a node's new number. In place of a link to a node
     /// that is gone come the links of that node.
-    fn links_between_kept(
-        &self,
-        kept: &[u32],
-        vectors: MatrixView<'_>,
-        links_max: usize,
-    ) -> Vec<Vec<u32>> {
+    fn links_between_kept(&self, kept: &[u32], links_max: usize) -> Vec<Vec<u32>> {
         let mut number = vec![None; self.node_count()];
         for (&old, new) in kept.iter().zip(0u32..) {
             if let Some(n) = number.get_mut(old as usize) {
@@ -199,20 +194,17 @@ impl FrozenIndex {
             }
         }
         let new = |old: &u32| number.get(*old as usize).copied().flatten();
-        let own = |&(old, node): &(u32, u32)| {
-            let links = self.graph.adjacency.neighbors(old).to_vec();
-            let gone = links.iter().filter(|l| new(l).is_none());
-            let beyond = gone.flat_map(|&l| self.graph.adjacency.neighbors(l).to_vec());
-            let beyond = beyond.filter_map(|link| new(&link));
-            let mut list: Vec<u32> = links.iter().filter_map(new).chain(beyond).collect();
-            list.retain(|&l| l != node);
-            if links.iter().all(|l| new(l).is_some()) {
-                return list;
+        let own = |scratch: &mut PruneScratch, &old: &u32| {
+            let mut list = self.graph.adjacency.neighbors(old).to_vec();
+            let gone = Vec::from_iter(list.extract_if(.., |link| new(link).is_none()));
+            if !gone.is_empty() {
+                let beyond = gone.iter().flat_map(|&l| self.graph.adjacency.neighbors(l).to_vec());
+                list.extend(beyond.filter(|link| new(link).is_some()));
+                list = scratch.choose_links(&self.graph, old, &list, links_max);
             }
-            prune_links(vectors, node, &list, links_max)
+            list.iter().filter(|&&link| link != old).filter_map(new).collect()
         };
-        let pairs: Vec<(u32, u32)> = kept.iter().copied().zip(0u32..).collect();
-        pairs.par_iter().map(own).collect()
+        kept.par_iter().map_init(PruneScratch::default, own).collect()
     }
 }
 

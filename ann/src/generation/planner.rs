@@ -3,8 +3,8 @@
 use crate::generation::search::RESCORE_EXTRA_MIN;
 use crate::graph::beam::{BeamParams, FilterMode, QuantizedGraph, SearchScratch};
 use crate::graph::early_stop::DistanceProfile;
-use crate::graph::prune::measure_links;
 use crate::memory::matrix::MatrixView;
+use crate::quantized::dispatch::squared_distance;
 
 /// The plans of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -109,11 +109,11 @@ pub(crate) fn has_coarse_codes(graph: &QuantizedGraph, vectors: MatrixView<'_>) 
     let nodes = (0u32..).take(vectors.len()).step_by(step);
     let mut shares: Vec<f32> = nodes
         .map(|node| {
-            let near = graph.adjacency.neighbors(node).to_vec();
-            let links = measure_links(vectors, node, &near);
-            let extent = links.map(|(distance, _)| distance).fold(0.0, f32::max).sqrt();
-            graph.quantizer.quantization_error(vectors.row(node as usize))
-                / extent.max(f32::MIN_POSITIVE)
+            let (own, near) =
+                (vectors.row(node as usize), graph.adjacency.neighbors(node).to_vec());
+            let links = near.iter().map(|&link| squared_distance(own, vectors.row(link as usize)));
+            let extent = links.fold(0.0, f32::max).sqrt();
+            graph.quantizer.quantization_error(own) / extent.max(f32::MIN_POSITIVE)
         })
         .collect();
     shares.sort_unstable_by(f32::total_cmp);

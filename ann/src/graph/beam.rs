@@ -76,6 +76,22 @@ impl SearchScratch {
         }
     }
 
+    /// Returns the best `count` of all nodes that the last search has compared, in any order.
+    pub(crate) fn select_compared(
+        &mut self,
+        graph: &QuantizedGraph,
+        query: &QuantizedQuery,
+        count: usize,
+    ) -> Vec<u32> {
+        let nodes = self.visited_nodes.nodes_in_range(0..self.visited_nodes.len());
+        score_above(&graph.codes, query, nodes, i32::MIN, &mut self.scored_ids, &[]);
+        let mut scores = self.scored_ids.scores().to_vec();
+        let at = scores.len().saturating_sub(count);
+        let least = if at == 0 { i32::MIN } else { *scores.select_nth_unstable(at).1 - 1 };
+        score_above(&graph.codes, query, nodes, least, &mut self.scored_ids, &[]);
+        self.scored_ids.iter().map(|(_, node)| node).collect()
+    }
+
     /// Borrows the lists that a comparison writes to, and the nodes that an expansion listed.
     #[inline(always)]
     pub(crate) fn split_borrows(
@@ -177,7 +193,7 @@ impl QuantizedGraph {
         Self::from_codes(quantizer, codes, adjacency)
     }
 
-    /// Builds a graph from codes and links. There must be as many codes as nodes.
+    /// Builds a graph from codes and links. There must be a code for each node.
     pub(crate) fn from_codes(
         quantizer: Quantizer,
         codes: QuantizedVectors,
@@ -188,6 +204,11 @@ impl QuantizedGraph {
         let entry_points: Vec<u32> = (0..nodes).step_by(step).take(ENTRY_POINTS).collect();
         let entry_codes = codes.gather(&entry_points)?;
         Ok(Self { quantizer, codes, adjacency, entry_points, entry_codes })
+    }
+
+    /// Returns the graph with other links. These may be of its first nodes only.
+    pub(crate) fn with_links(self, lists: &[Vec<u32>], links_max: usize) -> Result<Self, AnnError> {
+        Self::from_codes(self.quantizer, self.codes, NeighborGraph::from_lists(lists, links_max)?)
     }
 
     /// The nodes that a search may start from.
@@ -380,15 +401,15 @@ mod tests {
     use bailiwick_testseed::properties::*;
 
     use super::*;
-    use crate::graph::prune::measure_links;
 
     /// A graph in which every node has links to its eight nearest nodes.
     fn map(values: &[f32], width: usize, order: ScoreOrder) -> QuantizedGraph {
         let rows = MatrixView::new(width, values);
         let nodes: Vec<u32> = (0u32..).take(rows.len()).collect();
         let near = |&node: &u32| {
-            let mut near: Vec<_> =
-                measure_links(rows, node, &nodes).filter(|n| n.1 != node).collect();
+            let own = rows.row(node as usize);
+            let distances = rows.iter().map(|other| dispatch::squared_distance(own, other));
+            let mut near: Vec<_> = distances.zip(0..).filter(|n| n.1 != node).collect();
             near.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
             near.into_iter().map(|(_, other)| other).take(8).collect()
         };

@@ -14,13 +14,13 @@ use rayon::prelude::*;
 use crate::error::AnnError;
 use crate::graph::beam::{BeamParams, FilterMode, QuantizedGraph, SearchScratch};
 use crate::graph::candidates::CandidateList;
-use crate::graph::prune::prune_links;
+use crate::graph::prune::PruneScratch;
 use crate::graph::reorder::depth_first_order;
 use crate::graph::{connectivity, hnsw};
 use crate::memory::matrix::MatrixView;
 use crate::options::IndexOptions;
 use crate::quantized::score::{ScoredIds, score_above};
-use crate::quantized::{QuantizedQuery, QuantizedVectors, ScoreOrder};
+use crate::quantized::{QuantizedQuery, ScoreOrder};
 
 /// The greatest number of nodes that `hnsw_rs` links. It takes longer for a node than our own search, on one thread.
 const HNSW_NODES_MAX: usize = 1024;
@@ -66,94 +66,67 @@ impl GraphBuilder<'_> {
             self.lists =
                 hnsw::build_neighbors(self.rows.first_rows(all.min(HNSW_NODES_MAX)), self.options);
         }
+        let links_max = self.options.links_max;
+        let mut graph = QuantizedGraph::from_links(self.rows, self.order, &self.lists, links_max)?;
         while self.lists.len() < all {
             let from = self.lists.len();
             let most = if old_count == 0 { from } else { from.min(MERGE_BATCH_NODES) };
             let to = all.min(from + most);
-            let graph = self.build_graph(from)?;
             self.lists.resize(to, Vec::new());
             if old_count > 0 {
-                self.link_within_batch(&graph, from..to)?;
+                self.link_within_batch(&graph, from..to);
             }
             // The last round makes up for a narrow search. A merge has none.
             let ef =
                 if old_count == 0 { self.options.ef_construction } else { self.options.ef_refine };
             self.link_nodes(&graph, &list_ids(from..to), ef);
+            graph = graph.with_links(&self.lists, links_max)?;
         }
         if old_count == 0 {
-            let graph = self.build_graph(all)?;
             self.link_nodes(&graph, &depth_first_order(&self.lists), self.options.ef_refine);
         }
-        connectivity::connect_unreachable(
-            self.rows,
-            self.order,
-            &mut self.lists,
-            self.options.links_max,
-        )
-    }
-
-    fn build_graph(&self, nodes: usize) -> Result<QuantizedGraph, AnnError> {
-        let lists = self.lists.get(..nodes).unwrap_or(&self.lists);
-        QuantizedGraph::from_links(
-            self.rows.first_rows(nodes),
-            self.order,
-            lists,
-            self.options.links_max,
-        )
+        connectivity::connect_unreachable(self.rows, graph, &mut self.lists, links_max)
     }
 
     /// Links each of `nodes` to the nearest of the others, as a start.
-    fn link_within_batch(
-        &mut self,
-        graph: &QuantizedGraph,
-        nodes: Range<usize>,
-    ) -> Result<(), AnnError> {
-        let round = nodes.clone().map(|node| self.rows.row(node));
-        let codes = QuantizedVectors::from_vectors(&graph.quantizer, nodes.len(), round)?;
-        let ids: Vec<u32> = (0u32..).take(nodes.len()).collect();
-        let offset = u32::try_from(nodes.start).unwrap_or(u32::MAX);
+    fn link_within_batch(&mut self, graph: &QuantizedGraph, nodes: Range<usize>) {
+        let ids = list_ids(nodes.clone());
         let nearest = |(scored_ids, candidates): &mut (ScoredIds, CandidateList), node: usize| {
             let query = graph.quantizer.encode_query(self.rows.row(node));
             candidates.reset(BATCH_NEIGHBORS);
             for some in ids.chunks(256) {
-                score_above(&codes, &query, some, candidates.threshold(), scored_ids, &[]);
+                score_above(&graph.codes, &query, some, candidates.threshold(), scored_ids, &[]);
                 scored_ids.iter().for_each(|(score, id)| candidates.push(score, id, true));
             }
-            candidates
-                .iter_passing()
-                .map(|(_, id)| id + offset)
-                .filter(|&id| id as usize != node)
-                .collect()
+            candidates.iter_passing().map(|(_, id)| id).filter(|&id| id as usize != node).collect()
         };
         let found: Vec<Vec<u32>> =
             nodes.clone().into_par_iter().map_init(Default::default, nearest).collect();
         for (list, found) in self.lists.iter_mut().skip(nodes.start).zip(found) {
             *list = found;
         }
-        Ok(())
     }
 
     /// Links `nodes` in both directions: to the nodes that a search of `graph` finds, and to those of their present
     /// links.
     fn link_nodes(&mut self, graph: &QuantizedGraph, nodes: &[u32], ef: usize) {
-        let choose = |scratch: &mut SearchScratch, &node: &u32| {
+        let choose = |(search, prune): &mut (SearchScratch, PruneScratch), &node: &u32| {
             let query = graph.quantizer.encode_query(self.rows.row(node as usize));
-            let mut near = find_nearby(graph, &query, ef, scratch);
+            let mut near = collect_candidates(graph, &query, ef, search);
             near.extend(self.lists.get(node as usize).into_iter().flatten());
-            prune_links(self.rows, node, &near, self.options.links_max)
+            prune.choose_links(graph, node, &near, self.options.links_max)
         };
-        let found: Vec<Vec<u32>> =
-            nodes.par_iter().map_init(SearchScratch::default, choose).collect();
+        let found: Vec<Vec<u32>> = nodes.par_iter().map_init(Default::default, choose).collect();
         for (&node, found) in nodes.iter().zip(found) {
             if let Some(list) = self.lists.get_mut(node as usize) {
                 *list = found;
             }
         }
-        self.add_reverse_links(nodes);
+        self.add_reverse_links(graph, nodes);
     }
 
     /// Offers reverse links to the nodes that `nodes` link to. Each keeps the best of its links.
-    fn add_reverse_links(&mut self, nodes: &[u32]) {
+    fn add_reverse_links(&mut self, graph: &QuantizedGraph, nodes: &[u32]) {
         let mut incoming: Vec<Vec<u32>> = vec![Vec::new(); self.lists.len()];
         for &node in nodes {
             for &link in self.lists.get(node as usize).into_iter().flatten() {
@@ -161,17 +134,20 @@ impl GraphBuilder<'_> {
                 into.into_iter().for_each(|into| into.push(node));
             }
         }
-        let (rows, links_max) = (self.rows, self.options.links_max);
+        let links_max = self.options.links_max;
         let lists = self.lists.par_iter_mut().zip(incoming).enumerate();
-        lists.filter(|(_, (_, into))| !into.is_empty()).for_each(|(node, (list, into))| {
-            list.extend(into);
-            list.sort_unstable();
-            list.dedup();
-            if list.len() > links_max {
-                let id = u32::try_from(node).unwrap_or(u32::MAX);
-                *list = prune_links(rows, id, list, links_max);
-            }
-        });
+        lists.filter(|(_, (_, into))| !into.is_empty()).for_each_init(
+            PruneScratch::default,
+            |scratch, (node, (list, into))| {
+                list.extend(into);
+                list.sort_unstable();
+                list.dedup();
+                if list.len() > links_max {
+                    let id = u32::try_from(node).unwrap_or(u32::MAX);
+                    *list = scratch.choose_links(graph, id, list, links_max);
+                }
+            },
+        );
     }
 }
 
@@ -179,13 +155,13 @@ fn list_ids(nodes: Range<usize>) -> Vec<u32> {
     (0..).take(nodes.end).skip(nodes.start).collect()
 }
 
-/// The nodes that a search of `graph` finds near the query, best first.
-pub(crate) fn find_nearby(
+/// Leaves the best `ef` nodes that a search of `graph` finds in `scratch.candidates`.
+pub(crate) fn search_graph(
     graph: &QuantizedGraph,
     query: &QuantizedQuery,
     ef: usize,
     scratch: &mut SearchScratch,
-) -> Vec<u32> {
+) {
     let params = BeamParams {
         ef,
         budget: usize::MAX,
@@ -194,5 +170,16 @@ pub(crate) fn find_nearby(
         extra_entry_points: &[],
     };
     graph.search(query, params, &|_| true, scratch);
-    scratch.candidates.iter_passing().map(|(_, node)| node).collect()
+}
+
+/// Returns about `count` nodes near the query, in any order. The search keeps only half as many. It compares many more
+/// nodes than it keeps, and the best of those are near enough for the other half.
+pub(crate) fn collect_candidates(
+    graph: &QuantizedGraph,
+    query: &QuantizedQuery,
+    count: usize,
+    scratch: &mut SearchScratch,
+) -> Vec<u32> {
+    search_graph(graph, query, count.div_ceil(2), scratch);
+    scratch.select_compared(graph, query, count)
 }

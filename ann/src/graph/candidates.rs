@@ -4,76 +4,92 @@
 //! marks a node that fails the filter, the other an expanded one. The list ends with the `ef`-th candidate that
 //! passes. Failing ones before it stay, since the way to passing ones may lead through them.
 
+use crate::quantized::sorted_keys::{BLOCK_KEYS, KeyBlock, insert_key};
+
 /// The greatest number of nodes that fits into a candidate.
 pub(crate) const NODES_MAX: usize = 1 << 30;
 /// The greatest length of the list while fewer than `ef` candidates pass.
 const CANDIDATES_MAX: usize = 1 << 16;
 
-const EXPANDED: u64 = 1;
-const FAILING: u64 = 2;
+const EXPANDED: i64 = 1;
+const FAILING: i64 = 2;
 
 /// Candidates, best first.
+///
+/// INVARIANT: the keys behind the first `len` are worse than any that [`Self::push`] accepts.
 #[derive(Debug, Default)]
 pub(crate) struct CandidateList {
-    keys: Vec<u64>,
+    blocks: Vec<KeyBlock>,
+    len: usize,
     /// All candidates before this position are expanded.
     cursor: usize,
     passing_len: usize,
     ef: usize,
     threshold: i32,
-    /// Candidates with a lower score no longer count.
-    floor: i32,
 }
 
 #[inline]
-fn pack_key(score: i32, node: u32, passes: bool) -> u64 {
-    // The subtraction wraps, which inverts the order: the greatest score becomes 0.
-    let worse = u64::from(i32::MAX.wrapping_sub(score).cast_unsigned());
-    worse << 32 | u64::from(node) << 2 | if passes { 0 } else { FAILING }
+fn pack_key(score: i32, node: u32, passes: bool) -> i64 {
+    i64::from(!score) << 32 | i64::from(node) << 2 | if passes { 0 } else { FAILING }
 }
 
 #[inline]
-fn key_node(key: u64) -> u32 {
+fn key_node(key: i64) -> u32 {
     #[expect(clippy::cast_possible_truncation, reason = "the lower half holds the node")]
-    let low = key as u32;
+    let low = key.cast_unsigned() as u32;
     low >> 2
 }
 
 #[inline]
-fn key_score(key: u64) -> i32 {
-    let worse = (key >> 32) as u32;
-    i32::MAX.wrapping_sub(worse.cast_signed())
+fn key_score(key: i64) -> i32 {
+    !((key >> 32) as i32)
 }
 
 impl CandidateList {
     /// Empties the list, which then holds up to `ef` passing candidates.
     pub(crate) fn reset(&mut self, ef: usize) {
-        self.keys.clear();
-        (self.cursor, self.passing_len, self.ef) = (0, 0, ef.max(1));
-        (self.threshold, self.floor) = (i32::MIN, i32::MIN);
+        self.blocks.clear();
+        (self.len, self.cursor, self.passing_len) = (0, 0, 0);
+        (self.ef, self.threshold) = (ef.max(1), i32::MIN);
+    }
+
+    #[inline(always)]
+    fn keys(&self) -> &[i64] {
+        self.blocks.as_flattened().get(..self.len).unwrap_or_default()
     }
 
     /// Only candidates with a better score than this are worth adding.
     #[inline(always)]
     pub(crate) fn threshold(&self) -> i32 {
-        self.threshold.max(self.floor.saturating_sub(1))
+        self.threshold
     }
 
     /// Drops candidates with a score below `floor`, and ignores them from now on.
     #[inline(always)]
     pub(crate) fn raise_floor(&mut self, floor: i32) {
-        self.floor = self.floor.max(floor);
-        while let Some(&key) = self.keys.last().filter(|key| key_score(**key) < floor) {
-            self.keys.pop();
+        self.threshold = self.threshold.max(floor.saturating_sub(1));
+        self.drop_last_while(|key| key_score(key) < floor);
+    }
+
+    #[inline(always)]
+    fn drop_last_while(&mut self, is_dropped: impl Fn(i64) -> bool) {
+        while self.keys().last().is_some_and(|key| is_dropped(*key)) {
+            self.drop_last();
+        }
+    }
+
+    #[inline(always)]
+    fn drop_last(&mut self) {
+        if let Some(&key) = self.keys().last() {
+            self.len -= 1;
             self.passing_len -= usize::from(key & FAILING == 0);
         }
-        self.cursor = self.cursor.min(self.keys.len());
     }
 
     /// Returns whether all candidates pass the filter.
     #[inline(always)]
     pub(crate) fn has_only_passing(&self) -> bool {
-        self.passing_len == self.keys.len()
+        self.passing_len == self.len
     }
 
     /// The score of the passing candidate of this rank. The best one has rank 1.
@@ -81,7 +97,7 @@ impl CandidateList {
     pub(crate) fn score_at_rank(&self, rank: usize) -> Option<i32> {
         let at = rank.checked_sub(1)?;
         if self.has_only_passing() {
-            return self.keys.get(at).map(|&key| key_score(key));
+            return self.keys().get(at).map(|&key| key_score(key));
         }
         self.iter_passing().nth(at).map(|(score, _)| score)
     }
@@ -89,40 +105,38 @@ impl CandidateList {
     /// Adds a candidate, and drops those that no longer count.
     #[inline(always)]
     pub(crate) fn push(&mut self, score: i32, node: u32, passes: bool) {
-        if self.passing_len >= self.ef && score <= self.threshold {
+        if score <= self.threshold {
             return;
         }
-        let key = pack_key(score, node, passes);
-        let at = self.keys.partition_point(|other| *other < key);
-        self.keys.insert(at, key);
+        let (key, last) = (pack_key(score, node, passes), self.len / BLOCK_KEYS);
+        if last == self.blocks.len() {
+            self.blocks.push([i64::MAX; BLOCK_KEYS]);
+        }
+        let at = insert_key(self.blocks.get_mut(..=last).unwrap_or_default(), key);
         self.cursor = self.cursor.min(at);
+        self.len += 1;
         self.passing_len += usize::from(passes);
         self.trim();
     }
 
     #[inline(always)]
     fn trim(&mut self) {
-        if self.passing_len > self.ef {
-            self.keys.pop();
-            self.passing_len -= 1;
+        if self.passing_len > self.ef || self.len > CANDIDATES_MAX {
+            self.drop_last();
         }
         if self.passing_len == self.ef {
-            while self.keys.last().is_some_and(|k| k & FAILING != 0) {
-                self.keys.pop();
-            }
-            self.threshold = self.keys.last().map_or(i32::MIN, |&k| self::key_score(k));
-        } else if self.keys.len() > CANDIDATES_MAX {
-            self.passing_len -= usize::from(self.keys.pop().is_some_and(|k| k & FAILING == 0));
+            self.drop_last_while(|key| key & FAILING != 0);
         }
-        self.cursor = self.cursor.min(self.keys.len());
+        if self.passing_len == self.ef || self.len == CANDIDATES_MAX {
+            self.threshold = self.keys().last().map_or(i32::MIN, |&key| key_score(key));
+        }
     }
 
     /// Marks the best unexpanded candidate as expanded and returns it.
     #[inline(always)]
     pub(crate) fn expand_next(&mut self) -> Option<u32> {
-        let floor = self.floor;
-        while let Some(key) = self.keys.get_mut(self.cursor).filter(|key| key_score(**key) >= floor)
-        {
+        let keys = self.blocks.as_flattened_mut().get_mut(..self.len)?;
+        while let Some(key) = keys.get_mut(self.cursor) {
             self.cursor += 1;
             if *key & EXPANDED == 0 {
                 *key |= EXPANDED;
@@ -140,7 +154,7 @@ impl CandidateList {
 
     /// The passing candidates, best first, with the scores of their codes.
     pub(crate) fn iter_passing(&self) -> impl Iterator<Item = (i32, u32)> {
-        self.keys.iter().filter(|k| *k & FAILING == 0).map(|&k| (key_score(k), key_node(k)))
+        self.keys().iter().filter(|k| *k & FAILING == 0).map(|&k| (key_score(k), key_node(k)))
     }
 }
 
@@ -153,7 +167,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_keeps_the_best_passing_and_expands_best_first(
-            offers in prop::collection::vec((any::<i32>(), any::<bool>()), 0..80),
+            offers in prop::collection::vec((i32::MIN + 1.., any::<bool>()), 0..80),
             ef in 1usize..20,
         ) {
             let mut list = CandidateList::default();

@@ -2,9 +2,8 @@
 
 use crate::error::AnnError;
 use crate::graph::beam::{QuantizedGraph, SearchScratch};
-use crate::graph::build::find_nearby;
+use crate::graph::build::search_graph;
 use crate::memory::matrix::MatrixView;
-use crate::quantized::ScoreOrder;
 
 /// Rounds of repair. Each round links every unreachable node. A later round is needed only if making room for a link
 /// cut off another node.
@@ -15,12 +14,12 @@ const PARENT_CANDIDATES: usize = 128;
 /// Links every unreachable node from a node near it.
 pub(crate) fn connect_unreachable(
     rows: MatrixView<'_>,
-    order: ScoreOrder,
+    mut graph: QuantizedGraph,
     lists: &mut [Vec<u32>],
     links_max: usize,
 ) -> Result<(), AnnError> {
     for _ in 0..REPAIR_ROUNDS_MAX {
-        let graph = QuantizedGraph::from_links(rows, order, lists, links_max)?;
+        graph = graph.with_links(lists, links_max)?;
         let reached = find_reachable(&graph, lists);
         let unreachable: Vec<u32> =
             (0u32..).zip(&reached).filter(|(_, reached)| !**reached).map(|(n, _)| n).collect();
@@ -31,7 +30,8 @@ pub(crate) fn connect_unreachable(
         let mut scratch = SearchScratch::default();
         for node in unreachable {
             let query = graph.quantizer.encode_query(rows.row(node as usize));
-            let near = find_nearby(&graph, &query, PARENT_CANDIDATES, &mut scratch);
+            search_graph(&graph, &query, PARENT_CANDIDATES, &mut scratch);
+            let near = Vec::from_iter(scratch.candidates.iter_passing().map(|(_, node)| node));
             link_from_nearest(lists, &mut incoming, links_max, node, &near);
         }
     }
@@ -92,6 +92,7 @@ fn link_from_nearest(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quantized::ScoreOrder;
 
     #[test]
     fn islands_are_linked_to_the_mainland() {
@@ -109,7 +110,8 @@ mod tests {
             find_reachable(&graph, lists).iter().filter(|r| !**r).count()
         };
         assert!(lost(&lists) > 200);
-        connect_unreachable(rows, ScoreOrder::Distance, &mut lists, 6).unwrap();
+        let graph = QuantizedGraph::from_links(rows, ScoreOrder::Distance, &[], 6).unwrap();
+        connect_unreachable(rows, graph, &mut lists, 6).unwrap();
         assert_eq!(lost(&lists), 0);
         assert!(lists.iter().all(|list| list.len() <= 6));
     }

@@ -9,7 +9,7 @@ use rayon::prelude::*;
 
 use crate::error::AnnError;
 use crate::graph::beam::{QuantizedGraph, SearchScratch};
-use crate::graph::build::{find_nearby, run_in_thread_pool};
+use crate::graph::build::{collect_candidates, run_in_thread_pool};
 use crate::graph::connectivity;
 use crate::memory::matrix::MatrixView;
 use crate::options::IndexOptions;
@@ -34,14 +34,16 @@ pub(crate) fn add_product_links(
         let open = lists.par_iter_mut().enumerate().skip(first);
         open.for_each_init(SearchScratch::default, |scratch, (node, list)| {
             let query = graph.quantizer.encode_query(vectors.row(node));
-            let near = find_nearby(&graph, &query, CANDIDATES, scratch);
+            let near = collect_candidates(&graph, &query, CANDIDATES, scratch);
             let mut long = choose_product_links(vectors, directions, node, &near, most);
             long.retain(|link| !list.contains(link));
             list.truncate(options.links_max.saturating_sub(long.len()));
             list.append(&mut long);
         });
     })?;
-    connectivity::connect_unreachable(directions, ScoreOrder::Product, lists, options.links_max)
+    let graph =
+        QuantizedGraph::from_links(directions, ScoreOrder::Product, &[], options.links_max)?;
+    connectivity::connect_unreachable(directions, graph, lists, options.links_max)
 }
 
 /// Chooses at most `most` nodes of `near`, the greatest inner products first. A candidate is chosen if its product

@@ -9,6 +9,7 @@
 
 pub(crate) mod dispatch;
 pub(crate) mod score;
+pub(crate) mod sorted_keys;
 
 use crate::error::AnnError;
 use crate::memory::huge_pages::HugePageBuf;
@@ -201,6 +202,23 @@ impl Quantizer {
         vector.iter().map(|v| (v - back(v)).powi(2)).sum::<f32>().sqrt()
     }
 
+    /// Returns the squared length of a code, without its norm correction.
+    #[inline(always)]
+    pub(crate) fn square_code(&self, code: &[u8]) -> i32 {
+        code.iter().take(self.width).map(|&byte| i32::from(remove_bias(byte)).pow(2)).sum()
+    }
+
+    /// Makes a query of a code. Its squared distance to another code is the returned number, plus that code's square,
+    /// less twice the score.
+    #[inline(always)]
+    pub(crate) fn code_to_query(&self, code: &[u8], query: &mut QuantizedQuery) -> i32 {
+        query.bytes.clear();
+        query.bytes.extend(code.iter().take(self.width).map(|&byte| remove_bias(byte)));
+        query.bytes.resize(code.len(), 0);
+        let sum: i32 = query.bytes.iter().map(|&value| i32::from(value)).sum();
+        self.square_code(code) + 2 * BIAS_I32 * sum
+    }
+
     /// Quantises a query.
     #[inline(always)]
     pub(crate) fn encode_query(&self, query: &[f32]) -> QuantizedQuery {
@@ -278,6 +296,11 @@ fn quantize_unsigned(value: f32) -> u8 {
 fn quantize_signed(value: f32) -> i8 {
     let [lowest, ..] = (value.clamp(-CODE_MAX, CODE_MAX) + ROUNDER).to_le_bytes();
     lowest.cast_signed()
+}
+
+#[inline(always)]
+fn remove_bias(byte: u8) -> i8 {
+    byte.cast_signed() ^ i8::MIN
 }
 
 /// A table of codes of equal size.

@@ -1,7 +1,8 @@
 //! The scoring kernel for AVX2. It scores eight codes at a time, and takes no branch that depends on a score.
 //!
-//! AVX2 multiplies bytes only with sums of 16 bits, which the unsigned codes would overflow. So a code loses its offset,
-//! and gives its signs to the query. The offset's share of the score is the same for all codes.
+//! AVX2 multiplies bytes only with sums of 16 bits, which the unsigned codes would overflow. So the sizes of the query's
+//! values take the unsigned side. One `xor` makes a code signed, and mirrors it where the query is negative. That shifts
+//! all scores by the same offset.
 
 use std::arch::x86_64::*;
 
@@ -66,22 +67,26 @@ impl CodeTable<'_> {
         found.len = len;
     }
 
+    /// Returns the sums of the products of a part of the query with that part of a code, without their offset.
     #[inline]
     #[target_feature(enable = "avx2")]
-    fn load_query(&self, part: usize) -> __m256i {
+    fn multiply_part(&self, part: usize, code: __m256i) -> __m256i {
         debug_assert!((part + 1) * BYTES <= self.code_bytes());
         // SAFETY: the query is as long as a code, and the load needs no alignment.
-        unsafe { _mm256_loadu_si256(self.query.as_ptr().add(part * BYTES).cast()) }
+        let query = unsafe { _mm256_loadu_si256(self.query.as_ptr().add(part * BYTES).cast()) };
+        let negative = _mm256_cmpgt_epi8(_mm256_setzero_si256(), query);
+        let mirror = _mm256_xor_si256(negative, _mm256_set1_epi8(i8::MIN));
+        let pairs = _mm256_maddubs_epi16(_mm256_abs_epi8(query), _mm256_xor_si256(code, mirror));
+        _mm256_madd_epi16(pairs, _mm256_set1_epi16(1))
     }
 
-    /// Returns in each lane the score of a code whose values are all 0.
+    /// Returns the offset in each lane. A code of zero bytes has the score 0.
     #[inline]
     #[target_feature(enable = "avx2")]
     fn sum_offsets(&self) -> __m256i {
         let mut sum = _mm256_setzero_si256();
         for part in 0..self.lines * (LINE / BYTES) {
-            let pairs = _mm256_maddubs_epi16(_mm256_set1_epi8(i8::MIN), self.load_query(part));
-            sum = _mm256_add_epi32(sum, _mm256_madd_epi16(pairs, _mm256_set1_epi16(1)));
+            sum = _mm256_sub_epi32(sum, self.multiply_part(part, _mm256_setzero_si256()));
         }
         let sum = _mm256_add_epi32(sum, _mm256_permute2x128_si256::<1>(sum, sum));
         let sum = _mm256_add_epi32(sum, _mm256_shuffle_epi32::<0b01_00_11_10>(sum));
@@ -96,15 +101,11 @@ impl CodeTable<'_> {
         let ids = unsafe { std::mem::transmute::<__m256i, [u32; LANES]>(ids) };
         let mut sums = [_mm256_setzero_si256(); LANES];
         for part in 0..self.lines * (LINE / BYTES) {
-            let query = self.load_query(part);
             for (sum, id) in sums.iter_mut().zip(ids) {
                 let at = id as usize * self.code_bytes() + part * BYTES;
                 // SAFETY: the id is that of a whole code, `part` is within it, and the load needs no alignment.
                 let code = unsafe { _mm256_loadu_si256(self.bytes.as_ptr().add(at).cast()) };
-                let code = _mm256_xor_si256(code, _mm256_set1_epi8(i8::MIN));
-                let pairs =
-                    _mm256_maddubs_epi16(_mm256_abs_epi8(code), _mm256_sign_epi8(query, code));
-                *sum = _mm256_add_epi32(*sum, _mm256_madd_epi16(pairs, _mm256_set1_epi16(1)));
+                *sum = _mm256_add_epi32(*sum, self.multiply_part(part, code));
             }
         }
         sum_lanes(sums)

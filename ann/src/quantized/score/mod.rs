@@ -206,7 +206,7 @@ mod tests {
     use crate::quantized::dispatch::available_isas;
     use crate::quantized::{FITTED_SHARE, Quantizer, ScoreOrder};
 
-    fn check(width: usize, values: &[f32], ids: &[u32], above: i32) {
+    fn check_forms(width: usize, values: &[f32], ids: &[u32], above: i32) {
         let rows = MatrixView::new(width, &values[..values.len() / width * width]);
         let quantizer = Quantizer::fit(rows, ScoreOrder::Product, FITTED_SHARE);
         let codes = QuantizedVectors::from_vectors(&quantizer, rows.len(), rows.iter()).unwrap();
@@ -233,7 +233,7 @@ mod tests {
             ids in prop::collection::vec(0u32..40, 0..70),
             above in prop_oneof![Just(i32::MIN), -3_000_000..3_000_000i32, -200_000..200_000i32],
         ) {
-            check(width, &values, &ids, above);
+            check_forms(width, &values, &ids, above);
         }
     }
 }
