@@ -148,7 +148,7 @@ fn edit_rows<T: Default>(
 mod tests {
     use super::*;
 
-    fn count(stored: u16, configured: u16, ordered: Option<u32>) -> GroupLayout {
+    fn plan_layout(stored: u16, configured: u16, ordered: Option<u32>) -> GroupLayout {
         let last = format!("users-eu-{}", stored - 1).parse().unwrap();
         GroupLayout::new(&"eu".parse().unwrap(), &[GroupId::Control, last], configured, ordered)
     }
@@ -162,25 +162,27 @@ mod tests {
                 .map(|it| it.to_string())
                 .unwrap_or_default()
         };
-        for fitting in [count(2, 2, None), count(2, 2, Some(12)), count(12, 2, Some(12))] {
+        for fitting in
+            [plan_layout(2, 2, None), plan_layout(2, 2, Some(12)), plan_layout(12, 2, Some(12))]
+        {
             assert_eq!(check(fitting), "");
         }
-        assert!(check(count(2, 12, None)).ends_with("or add --groups 12"));
-        assert!(check(count(12, 2, None)).ends_with("set `users_groups` as it was"));
+        assert!(check(plan_layout(2, 12, None)).ends_with("or add --groups 12"));
+        assert!(check(plan_layout(12, 2, None)).ends_with("set `users_groups` as it was"));
         for wrong in [5, 1, 0] {
-            assert!(check(count(2, 2, Some(wrong))).ends_with("a multiple of 2"));
+            assert!(check(plan_layout(2, 2, Some(wrong))).ends_with("a multiple of 2"));
         }
     }
 
     #[test]
     fn a_backup_that_ended_during_a_division_is_never_taken_for_a_whole_one() {
-        let divided = count(2, 2, Some(12)).extend_lineage(None, 9);
+        let divided = plan_layout(2, 2, Some(12)).extend_lineage(None, 9);
         let divided = Some(&divided);
-        assert!(count(12, 12, None).check_lineage(divided, divided).is_ok());
-        assert!(count(2, 2, None).check_lineage(None, None).is_ok());
-        assert!(count(12, 12, None).check_lineage(divided, None).is_err());
-        assert!(count(12, 12, None).check_lineage(None, divided).is_err());
-        let without_heirs = count(2, 2, None).check_lineage(divided, divided).unwrap_err();
+        assert!(plan_layout(12, 12, None).check_lineage(divided, divided).is_ok());
+        assert!(plan_layout(2, 2, None).check_lineage(None, None).is_ok());
+        assert!(plan_layout(12, 12, None).check_lineage(divided, None).is_err());
+        assert!(plan_layout(12, 12, None).check_lineage(None, divided).is_err());
+        let without_heirs = plan_layout(2, 2, None).check_lineage(divided, divided).unwrap_err();
         assert!(without_heirs.to_string().starts_with("users-eu-2/manifest"));
     }
 }

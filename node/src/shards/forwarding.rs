@@ -17,7 +17,7 @@ use prost::Message;
 use super::holder_calls::{CATCH_UP_TIMEOUT, HolderClient, find_served_group};
 
 /// The end of an attempt to forward a call.
-pub(crate) enum Forwarded<A> {
+pub(crate) enum ForwardOutcome<A> {
     Answered(A),
     /// No holder has acted on the call. This node answers it, and finds any fault in it by itself.
     Declined,
@@ -27,17 +27,17 @@ pub(crate) enum Forwarded<A> {
 
 impl HolderClient {
     /// Has a holder answer the call, unless this node serves the group or doubts all holders.
-    pub(crate) async fn forward<T: PublicRequest + Message, A: Message + Default>(
+    pub(crate) async fn forward_call<T: PublicRequest + Message, A: Message + Default>(
         &self,
         (caller, request): (Caller, &T),
         within: Duration,
-    ) -> Forwarded<A> {
+    ) -> ForwardOutcome<A> {
         if self.groups.get_served(&self.group).is_some() {
-            return Forwarded::Declined;
+            return ForwardOutcome::Declined;
         }
         let group = self.group.to_string();
-        let Some((holder, true)) = self.list_holders(&group).into_iter().next() else {
-            return Forwarded::Declined;
+        let Some(holder) = self.list_holders(&group).into_iter().find(|it| it.is_sound) else {
+            return ForwardOutcome::Declined;
         };
         let call = ForwardedCall {
             cluster_id: self.control.view().cluster_id,
@@ -48,23 +48,23 @@ impl HolderClient {
             request: request.encode_to_vec(),
         };
         let call = (RpcMethod::ForwardedCall, call.encode_to_vec());
-        let error = match try_domestic(&self.mesh, &holder, call, within).await {
-            None => return Forwarded::Declined,
+        let error = match try_domestic(&self.mesh, &holder.node, call, within).await {
+            None => return ForwardOutcome::Declined,
             Some(Ok(reply)) => {
                 let Ok(answer) = ForwardedAnswer::decode(reply) else {
-                    return Forwarded::Uncertain;
+                    return ForwardOutcome::Uncertain;
                 };
                 self.note_index(answer.applied);
                 return A::decode(&*answer.response)
-                    .map_or(Forwarded::Uncertain, Forwarded::Answered);
+                    .map_or(ForwardOutcome::Uncertain, ForwardOutcome::Answered);
             }
             Some(Err(error)) => error,
         };
         let is_uncertain = matches!(error.kind(), ErrorKind::Uncertain | ErrorKind::Broken);
         if is_uncertain || error.kind() == ErrorKind::Unavailable {
-            self.note_failure(holder);
+            self.note_failure(holder.node);
         }
-        if is_uncertain { Forwarded::Uncertain } else { Forwarded::Declined }
+        if is_uncertain { ForwardOutcome::Uncertain } else { ForwardOutcome::Declined }
     }
 }
 

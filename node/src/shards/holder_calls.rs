@@ -33,6 +33,14 @@ pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// A holder that has failed is asked last for this long.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
 
+/// A peer that has a users group.
+#[derive(Clone)]
+pub(super) struct GroupHolder {
+    pub(super) node: NodeId,
+    /// It serves the group, has a link, and has not failed lately.
+    pub(super) is_sound: bool,
+}
+
 /// Calls the nodes that hold one users group.
 pub(crate) struct HolderClient {
     pub(crate) group: GroupId,
@@ -40,7 +48,7 @@ pub(crate) struct HolderClient {
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) statuses: Arc<PeerStatuses>,
     pub(crate) control: Arc<ControlState>,
-    /// When each holder last failed a call.
+    /// The time of each holder's last failed call.
     pub(crate) failed_at: Mutex<BTreeMap<NodeId, Instant>>,
     /// The newest log index that this node has seen. So it reads its own writes, as a replica does.
     pub(crate) seen_index: AtomicU64,
@@ -55,9 +63,9 @@ impl HolderClient {
         self.failed_at.lock().insert(holder, Instant::now());
     }
 
-    /// Returns the peers that have the group, each with whether it is likely to answer. Those come first, and among them
-    /// the ones of this region. Each node begins at another one.
-    pub(super) fn list_holders(&self, name: &String) -> Vec<(NodeId, bool)> {
+    /// Returns the peers that have the group. Sound ones come first, and among them those of this region. Each node begins
+    /// at another one.
+    pub(super) fn list_holders(&self, name: &String) -> Vec<GroupHolder> {
         let peers = self.statuses.select_peers(|hello| {
             hello.stays.contains_key(name).then(|| hello.served_groups.contains(name))
         });
@@ -66,11 +74,11 @@ impl HolderClient {
         failed_at.retain(|_, at| at.elapsed() < DOUBT_TIME);
         let judge = |(serves, peer): (bool, NodeId)| {
             let is_sound = serves && !failed_at.contains_key(&peer) && self.mesh.has_link(&peer);
-            (peer, is_sound)
+            GroupHolder { node: peer, is_sound }
         };
         let domestic = peers.into_iter().filter(|(_, peer)| peer.domain == own.domain);
         let mut holders = Vec::from_iter(domestic.map(judge));
-        holders.sort_by_key(|(peer, is_sound)| {
+        holders.sort_by_key(|GroupHolder { node: peer, is_sound }| {
             let is_far = view.nodes.get(peer).is_none_or(|it| it.site.region != own.region);
             (!is_sound, !self.mesh.has_link(peer), is_far, peer.name < own.name)
         });
@@ -102,9 +110,9 @@ impl HolderClient {
         let listed = self.list_holders(&request.group);
         let (mut holders, mut calls) =
             (listed.clone().into_iter().enumerate(), FuturesUnordered::new());
-        let ask = |(turn, (holder, _)): (usize, (NodeId, bool))| async move {
+        let ask = |(turn, holder): (usize, GroupHolder)| async move {
             let call = (RpcMethod::GroupRows, request.encode_to_vec());
-            let answer: RowsAnswer = call_domestic(&self.mesh, &holder, call, limit).await?;
+            let answer: RowsAnswer = call_domestic(&self.mesh, &holder.node, call, limit).await?;
             let is_enough = answer.applied >= request.index_min
                 && (!request.wants_barrier || answer.age_ms == Some(0))
                 && answer.cluster_id == self.control.view().cluster_id;
@@ -115,7 +123,7 @@ impl HolderClient {
             calls.extend(holders.next().map(&ask));
             match timeout(patience, calls.next()).await {
                 Ok(Some(Some((turn, answer)))) => {
-                    listed.iter().take(turn).for_each(|(slow, _)| self.note_failure(slow.clone()));
+                    listed.iter().take(turn).for_each(|slow| self.note_failure(slow.node.clone()));
                     return Some(answer);
                 }
                 Ok(None) => return None,

@@ -23,7 +23,7 @@ use bailiwick_proto::store::ChangeOrigin;
 use futures::future::try_join_all;
 
 pub use self::access::GroupAccess;
-pub(crate) use self::forwarding::{Forwarded, answer_forwarded};
+pub(crate) use self::forwarding::{ForwardOutcome, answer_forwarded};
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
 pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::RaftGroups;

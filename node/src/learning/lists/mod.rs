@@ -45,7 +45,9 @@ pub async fn maintain_lists(learning: Arc<FederatedLearning>) {
         ticks.tick().await;
         if !learning.leads_domain() {
             match learning.fetch_lists().await {
-                Ok(()) => (builder, fetched_at) = (ListsBuilder::adopt(&learning), Instant::now()),
+                Ok(()) => {
+                    (builder, fetched_at) = (ListsBuilder::from_served(&learning), Instant::now())
+                }
                 Err(failure) => tracing::debug!(%failure, "the lists were not fetched"),
             }
             if fetched_at.elapsed() < SILENCE_MAX {
@@ -85,7 +87,7 @@ struct ListsBuilder {
 
 impl ListsBuilder {
     /// Goes on from fetched lists. So the blends, and with them the order of items, stay when the lead moves.
-    fn adopt(learning: &FederatedLearning) -> Self {
+    fn from_served(learning: &FederatedLearning) -> Self {
         let served = learning.lists_stamp().unwrap_or_default();
         let terms = Some(learning.read_build_terms(&served)).filter(|it| it.run == served.run);
         Self { latest: None, terms }

@@ -54,7 +54,7 @@ use super::caller::VerifiedCaller;
 use super::grpc::RpcResult;
 use super::user::access::LocalUser;
 use super::{RevisionTracker, ServiceContext, UserAccess, UserShard};
-use crate::shards::Forwarded;
+use crate::shards::ForwardOutcome;
 
 /// The events of one request that are not stored yet.
 struct PendingEvents {
@@ -90,7 +90,7 @@ impl PendingEvents {
     }
 }
 
-/// Where a user's events go first.
+/// The first destination of a user's events.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EventsWay {
     Group,
@@ -143,14 +143,18 @@ impl Events for EventService {
             return Ok(Response::new(self.record_guest_events(&caller, request).await?));
         }
         let within = self.context.time_limits.events_timeout;
-        Ok(Response::new(match self.users.forward(&caller, (stated, &request), within).await {
-            Forwarded::Answered(answer) => answer,
-            Forwarded::Declined => self.record_for(&caller, request, EventsWay::Group).await?,
-            Forwarded::Uncertain => {
-                let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
-                buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
-            }
-        }))
+        Ok(Response::new(
+            match self.users.forward_call(&caller, (stated, &request), within).await {
+                ForwardOutcome::Answered(answer) => answer,
+                ForwardOutcome::Declined => {
+                    self.record_for(&caller, request, EventsWay::Group).await?
+                }
+                ForwardOutcome::Uncertain => {
+                    let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
+                    buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+                }
+            },
+        ))
     }
 }
 

@@ -45,7 +45,7 @@ use super::user_controls::time_to_rfc3339;
 use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserAccess};
 use crate::config::RankingConfig;
 use crate::keys::TOKEN_GRACE_MS;
-use crate::shards::{Forwarded, OpenUser};
+use crate::shards::{ForwardOutcome, OpenUser};
 
 /// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
 const FEED_LIFE_MS: i64 = DAY_MS;
@@ -107,10 +107,12 @@ impl Recommendations for RecommendService {
         let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
         let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
         let within = self.context.time_limits.read_timeout;
-        Ok(Response::new(match self.users.forward(&caller, (stated, &request), within).await {
-            Forwarded::Answered(answer) => answer,
-            _ => self.recommend_for(&caller, request).await?,
-        }))
+        Ok(Response::new(
+            match self.users.forward_call(&caller, (stated, &request), within).await {
+                ForwardOutcome::Answered(answer) => answer,
+                _ => self.recommend_for(&caller, request).await?,
+            },
+        ))
     }
 
     async fn recommend_batch(

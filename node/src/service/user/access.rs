@@ -26,7 +26,7 @@ use prost::Message;
 
 use crate::service::caller::VerifiedCaller;
 use crate::service::{RemoteDomainClient, ServiceContext, UserShard, UserShards};
-use crate::shards::Forwarded;
+use crate::shards::ForwardOutcome;
 
 /// A command is built again at most this often. Each time, the user was erased while it was built.
 pub(in crate::service) const BUILD_ATTEMPTS_MAX: usize = 5;
@@ -170,21 +170,24 @@ impl UserAccess {
     }
 
     /// Has a holder answer the call of a user who is at home here, if this node lacks the user's group.
-    pub(in crate::service) async fn forward<T: PublicRequest + Message, A: Message + Default>(
+    pub(in crate::service) async fn forward_call<
+        T: PublicRequest + Message,
+        A: Message + Default,
+    >(
         &self,
         caller: &VerifiedCaller,
         call: (edge::Caller, &T),
         within: Duration,
-    ) -> Forwarded<A> {
+    ) -> ForwardOutcome<A> {
         let (Some((issuer, subject)), true) = (caller.user_identity(), self.shards.lacks_groups())
         else {
-            return Forwarded::Declined;
+            return ForwardOutcome::Declined;
         };
         if self.require_local_home(caller).is_err() {
-            return Forwarded::Declined;
+            return ForwardOutcome::Declined;
         }
         let holders = self.shards.holders_of(&self.shards.user_key(issuer, subject));
-        Box::pin(holders.forward(call, within)).await
+        Box::pin(holders.forward_call(call, within)).await
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.

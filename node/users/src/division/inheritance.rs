@@ -16,7 +16,7 @@ use crate::rows::schema::UsersRowKind;
 
 /// Some rows of a parent, still sealed for it.
 #[derive(Default)]
-pub struct Inheritance {
+pub struct InheritedRows {
     pub(super) users: Vec<MovedUser>,
     /// The rows that no user's data key seals.
     pub(super) rows: Vec<KeyValue>,
@@ -29,7 +29,7 @@ pub(super) struct MovedUser {
     pub(super) counted_days: Vec<(String, u32)>,
 }
 
-impl Inheritance {
+impl InheritedRows {
     /// Puts each row as it is, and then what can be sealed again. So a damaged row stays a damaged row, and is never
     /// taken for a missing one.
     pub(super) fn put_into(

@@ -4,7 +4,7 @@
 //! parent. The parent keeps its own number and its share of the users, and gives the others to its heirs.
 //!
 //! ```text
-//! parent ── GroupDivision::take_page ──> Inheritance ── GroupDivision::give_rows ──> heir
+//! parent ── GroupDivision::take_page ──> InheritedRows ── GroupDivision::give_rows ──> heir
 //! ```
 
 mod inheritance;
@@ -18,7 +18,7 @@ use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
-pub use self::inheritance::Inheritance;
+pub use self::inheritance::InheritedRows;
 use self::inheritance::MovedUser;
 use crate::commands::user_writer::{delete_user, withdraw_counts};
 use crate::crypto::{DomainSecret, UserKey};
@@ -88,7 +88,7 @@ struct ErasureMoment {
 }
 
 /// The rows of one page, by the number of the heir that gets them.
-pub type DividedPage = BTreeMap<u16, Inheritance>;
+pub type DividedPage = BTreeMap<u16, InheritedRows>;
 
 /// The division of one group. A missing epoch key halts the view that it works on.
 pub struct GroupDivision<'a> {
@@ -131,7 +131,7 @@ impl<'a> GroupDivision<'a> {
         if self.last_key.is_none() {
             self.kinds.pop();
         }
-        let (parent, at) = (self.parent, self.position());
+        let (parent, at) = (self.parent, self.first_position());
         for row in rows {
             write_batch(parent, view, at, |batch| self.take_row(batch, kind, row, &mut page));
         }
@@ -146,11 +146,16 @@ impl<'a> GroupDivision<'a> {
     }
 
     /// Puts rows of the parent into the view of an heir.
-    pub fn give_rows(&self, inheritance: Inheritance, heir: &RowCipher, view: &mut StateView<'_>) {
-        inheritance.put_into(view, self.parent, heir, self.position());
+    pub fn give_rows(
+        &self,
+        inheritance: InheritedRows,
+        heir: &RowCipher,
+        view: &mut StateView<'_>,
+    ) {
+        inheritance.put_into(view, self.parent, heir, self.first_position());
     }
 
-    fn position(&self) -> CommandPosition {
+    fn first_position(&self) -> CommandPosition {
         let index = self.lineage.first_index;
         CommandPosition { index, term: 0, log_version: LogVersion::DIVIDED_GROUPS }
     }
@@ -232,7 +237,7 @@ impl<'a> GroupDivision<'a> {
     }
 }
 
-fn move_row(batch: &mut CommandBatch<'_, '_>, row: KeyValue, heir: Option<&mut Inheritance>) {
+fn move_row(batch: &mut CommandBatch<'_, '_>, row: KeyValue, heir: Option<&mut InheritedRows>) {
     if let Some(heir) = heir {
         batch.delete(row.key.to_vec());
         heir.rows.push(row);
