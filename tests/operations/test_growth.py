@@ -23,6 +23,17 @@ PEOPLE = 6000
 CLIENTS = 48
 
 
+def post_patiently(url, body, token):
+    """That many clients may fill the machine. The router then sheds some, and they ask again."""
+    for _ in range(100):
+        status, text = call(url, "POST", body, token)
+        if status != 429:
+            break
+        time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
+    assert status == 200, f"{url}: {status} {text}"
+    return json.loads(text)
+
+
 class GrowingDomain(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -51,10 +62,11 @@ class GrowingDomain(unittest.TestCase):
         host = self.invite_node(number, *words)
         self.net.join(host, self.lines[host])
 
-    def add_router(self):
-        words = ["--region", "eu-west", "--role", "router", "--location", "EU-DE"]
-        self.lines["edge"] = self.operate("invite", *words).strip()
-        self.net.join("edge", self.lines["edge"])
+    def add_router(self, host="edge", region="eu-west"):
+        words = ["--region", region, "--role", "router", "--location", "EU-DE"]
+        self.lines[host] = self.operate("invite", *words).strip()
+        self.net.join(host, self.lines[host])
+        return f"http://{host}:8080"
 
     def list_groups(self, code=0):
         groups = json.loads(self.operate("status", "--json", code=code))["groups"]
@@ -105,7 +117,7 @@ class GrowingDomain(unittest.TestCase):
         files = [(self.folder / node).glob("data/snapshots/users-*/*") for node in nodes]
         return max(sum(file.stat().st_size for file in own) for own in files)
 
-    def measure_work(self, nodes, tokens):
+    def measure_work(self, nodes, tokens, edges):
         """Returns the CPU ticks of the busiest node, while users send events and get lists."""
 
         def read_ticks(node):
@@ -113,10 +125,10 @@ class GrowingDomain(unittest.TestCase):
             return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13]))
 
         def act(number):
-            token = tokens[number % len(tokens)]
+            token, edge = tokens[number % len(tokens)], edges[number % len(edges)]
             body = {"events": [{"id": f"w{len(nodes)}-{number}", "kind": "view", "item": "i1"}]}
-            require(f"{EDGE}/v1/events", "POST", body, token)
-            self.list_items(token)
+            post_patiently(f"{edge}/v1/events", body, token)
+            post_patiently(f"{edge}/v1/recommendations", {"limit": 5}, token)
 
         before = [read_ticks(node) for node in nodes]
         with ThreadPoolExecutor(CLIENTS) as clients:
@@ -124,8 +136,9 @@ class GrowingDomain(unittest.TestCase):
         return max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
 
     def list_items(self, token):
-        slate = require(f"{EDGE}/v1/recommendations", "POST", {"limit": 5}, token)
-        return [item["item"] for item in slate["items"]]
+        """Returns the score of every item. Their order would hide small changes, and show ties."""
+        slate = post_patiently(f"{EDGE}/v1/recommendations", {"limit": 20}, token)
+        return {item["item"]: item.get("score", 0) for item in slate["items"]}
 
     def read_lists(self):
         """Returns the lists of some quiet users, and of a visitor."""
@@ -140,14 +153,17 @@ class GrowingDomain(unittest.TestCase):
         def read_twice():
             lists = self.read_lists()
             time.sleep(3)
-            return lists == self.read_lists() and lists
+            self.require_same(self.read_lists(), lists)
+            return lists
 
         lists = eventually(read_twice)
         self.assertGreater(len(set(map(tuple, lists))), 10, "the lists are not personal")
         return lists
 
-    def require_lists(self, expected):
-        eventually(lambda: self.assertEqual(self.read_lists(), expected) or True)
+    def require_same(self, lists, expected):
+        for own, other in zip(lists, expected, strict=True):
+            self.assertEqual(own.keys(), other.keys())
+            self.assertLess(max(abs(own[item] - other[item]) for item in own), 1e-5, (own, other))
 
     def read_events(self):
         tokens = [self.login.mint(f"p{person}") for person in range(0, PEOPLE, 100)]
@@ -180,8 +196,10 @@ class GrowingDomain(unittest.TestCase):
             self.add_node(number)
         self.add_router()
         three = self.wait_until_spread(3, group_count=group_count)
-        eventually(lambda: put_items(EDGE, self.login.mint("shop", "items:write")) or True)
+        eventually(lambda: call(f"{EDGE}/v1/recommendations", "POST", {})[0] == 200)
         self.import_people()
+        # The items come last. Otherwise the blends would be learned from some part of the import.
+        put_items(EDGE, self.login.mint("shop", "items:write"))
         return three
 
 
@@ -194,7 +212,11 @@ class Growth(GrowingDomain):
     def test_nine_nodes_each_hold_a_third_and_nothing_is_lost_on_the_way(self):
         three = self.start_three_nodes()
         tokens = [self.login.mint(f"p{person}") for person in range(100)]
-        work_of_three, rows_of_three = self.measure_work(three, tokens), self.measure_rows(three)
+        edges = [EDGE, *(self.add_router(region, region) for region in REGIONS[1:])]
+        for edge in edges:
+            eventually(partial(require, f"{edge}/v1/recommendations", "POST", {}, tokens[0]))
+        work_of_three = self.measure_work(three, tokens, edges)
+        rows_of_three = self.measure_rows(three)
         quiet = self.login.mint(f"p{PEOPLE - 1}")
         export = require(f"{EDGE}/v1/me/export", token=quiet)["events"]
         lists = self.settle_lists()
@@ -206,8 +228,8 @@ class Growth(GrowingDomain):
         print(f"\n  nine nodes after {time.monotonic() - began:.0f} s\n{self.operate('status')}")
         for load in loads:
             load.finish()
-        self.assertEqual(self.settle_lists(), lists)
-        work, rows = self.measure_work(nine, tokens), self.measure_rows(nine)
+        self.require_same(self.settle_lists(), lists)
+        work, rows = self.measure_work(nine, tokens, edges), self.measure_rows(nine)
         print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
         self.assertLessEqual(rows, 0.45 * rows_of_three)
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
@@ -227,13 +249,34 @@ class Growth(GrowingDomain):
             load.finish()
         self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
         self.assertFalse(require(f"{EDGE}/v1/me/export", token=erased).get("events"))
-        self.assertEqual(self.settle_lists(), lists)
+        self.require_same(self.settle_lists(), lists)
 
 
 class Forwarding(GrowingDomain):
     def recommend(self, token):
         slate = require(f"{EDGE}/v1/recommendations", "POST", {}, token)
         return slate["served_by"]["node"], slate["decision"]["variant"]
+
+    def lose_event_at_n3(self, token):
+        """Freezes n3 until an event has gone there, and then into the buffer. Returns its id.
+
+        After any slow answer of n3, n0 goes to another holder for a while.
+        """
+
+        def freeze_and_send():
+            self.net.processes["n3"].child.send_signal(signal.SIGCONT)
+            eventually(lambda: self.recommend(token)[0] == "n3")
+            self.net.processes["n3"].child.send_signal(signal.SIGSTOP)
+            event = {"id": str(time.time_ns()), "kind": "view", "item": "i2"}
+            status, text = call(f"{EDGE}/v1/events", "POST", {"events": [event]}, token)
+            return (status, json.loads(text).get("stored")) == (202, "buffer@eu") and event["id"]
+
+        return eventually(freeze_and_send)
+
+    def wake_n3(self):
+        """It finds the call that it has missed."""
+        self.net.processes["n3"].child.send_signal(signal.SIGCONT)
+        eventually(lambda: self.operate("compact"))
 
     def test_a_holder_answers_for_a_node_without_the_group_and_may_die_meanwhile(self):
         self.start_three_nodes()
@@ -248,18 +291,18 @@ class Forwarding(GrowingDomain):
             require(f"{EDGE}/v1/me/consent", "PUT", {"consent": consent}, token)
             self.assertEqual(self.recommend(token)[1] == "profile_std", consent == "granted")
 
-        eventually(lambda: self.recommend(token)[0] == "n3")
-        self.net.processes["n3"].child.send_signal(signal.SIGSTOP)
-        body = {"events": [{"id": "once", "kind": "view", "item": "i2"}]}
-        status, text = call(f"{EDGE}/v1/events", "POST", body, token)
-        self.assertEqual((status, json.loads(text).get("stored")), (202, "buffer@eu"), text)
+        event = self.lose_event_at_n3(token)
         eventually(lambda: self.recommend(token)[1] == "profile_std")
         self.assertNotEqual(self.recommend(token)[0], "n3")
-        # It wakes up, and finds the call that it has missed.
-        self.net.processes["n3"].child.send_signal(signal.SIGCONT)
-        eventually(lambda: self.operate("compact"))
+        self.wake_n3()
         events = require(f"{EDGE}/v1/me/export", token=token)["events"]
-        self.assertEqual([event["id"] for event in events].count("once"), 1)
+        self.assertEqual([own["id"] for own in events].count(event), 1)
+
+        self.lose_event_at_n3(token)
+        eventually(lambda: call(f"{EDGE}/v1/me", "DELETE", token=token)[0] == 202)
+        require(f"{EDGE}/v1/me/consent", "PUT", {"consent": "granted"}, token)
+        self.wake_n3()
+        self.assertFalse(require(f"{EDGE}/v1/me/export", token=token).get("events"))
 
 
 class Division(GrowingDomain):
@@ -305,7 +348,7 @@ class Division(GrowingDomain):
         self.add_router()
         self.wait_until_spread(6)
         self.assertEqual(eventually(self.read_events), events)
-        self.require_lists(lists)
+        self.require_same(self.settle_lists(), lists)
         Load(EDGE, self.login.mint("anna"), "anna").finish()
 
         # The backups of the two former groups still have these users, whichever group has them now.
@@ -330,6 +373,16 @@ class TroubledMoves(GrowingDomain):
     def count_groups(self, node):
         return len(list((self.folder / node).glob("data/snapshots/users-*/*")))
 
+    def freeze_while_receiving(self, number):
+        """Adds a node on a slow link, and freezes it between its first group and its last."""
+        host = self.invite_node(number)
+        self.net.plug(host, round_trip=0.05)
+        self.net.join(host, self.lines[host])
+        eventually(lambda: self.count_groups(host))
+        self.net.processes[host].child.send_signal(signal.SIGSTOP)
+        self.assertLess(self.count_groups(host), 6)
+        return self.net.processes[host]
+
     def setUp(self):
         if not self.lines:
             self.start_three_nodes()
@@ -342,10 +395,7 @@ class TroubledMoves(GrowingDomain):
         self.assertEqual(eventually(self.read_events), self.events)
 
     def test_01_a_node_dies_while_it_receives_groups(self):
-        self.add_node(3)
-        eventually(lambda: self.count_groups("n3"))
-        self.net.processes["n3"].kill()
-        self.assertLess(self.count_groups("n3"), 6)
+        self.freeze_while_receiving(3).kill()
         eventually(lambda: "n3" in self.operate("status", code=1))
         self.net.join("n3", self.lines["n3"])
         self.wait_until_spread(4, even=False)
@@ -364,11 +414,9 @@ class TroubledMoves(GrowingDomain):
         data.mkdir(parents=True)
         shell(f"mount -t tmpfs -o size=256m none {data}")
         self.addCleanup(shell, f"umount --lazy {data}")
-        self.add_node(4)
-        eventually(lambda: self.count_groups("n4"))
+        process = self.freeze_while_receiving(4)
         shell(f"cat /dev/zero >{data}/filler 2>/dev/null || true")
-        self.assertLess(self.count_groups("n4"), 6)
-        process = self.net.processes["n4"]
+        process.child.send_signal(signal.SIGCONT)
         eventually(lambda: re.search("No space left|make room now", process.log.read_text()))
         process.kill()
         (data / "filler").unlink()

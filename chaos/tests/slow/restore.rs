@@ -113,4 +113,8 @@ async fn after_the_whole_workload_a_restored_cluster_has_all_that_the_lost_one_h
             assert_eq!(&restored[place], value, "{place} {more:?}");
         }
     }
+    // The divided groups take merges, moves, imports and erasures like any others.
+    shop.run(&ShopTask::OF_APPS, ROUNDS).await;
+    assert_eq!(shop.list_wrong_refusals(), []);
+    assert_eq!(shop.find_lost_writes().await, []);
 }

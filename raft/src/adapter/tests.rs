@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use openraft::StorageError;
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftLogStorageExt as _};
+use openraft::testing::blank_ent;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::log_storage::GroupLog;
@@ -66,6 +68,16 @@ fn log_and_state_machine_keep_openrafts_contract() {
         tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     let suite = Suite::<TypeConfig, GroupLog, GroupStateMachine, Builder, _>::test_all(Builder);
     runtime.unwrap().block_on(suite).unwrap();
+}
+
+#[tokio::test]
+async fn a_stream_that_a_purge_has_overtaken_gets_no_entries() {
+    let (_scratch, mut log, _machine) = Builder.build().await.unwrap();
+    let blank = |index| blank_ent::<TypeConfig>(1, 1, index);
+    log.blocking_append((0..6).map(blank)).await.unwrap();
+    log.purge(blank(2).log_id).await.unwrap();
+    assert_eq!(log.limited_get_log_entries(1, 6).await.unwrap().len(), 0);
+    assert_eq!(log.limited_get_log_entries(3, 6).await.unwrap().len(), 3);
 }
 
 #[test]

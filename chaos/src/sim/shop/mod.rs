@@ -67,7 +67,7 @@ pub trait ShopHost {
 }
 
 /// One kind of work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ShopTask {
     /// Changes items, SKUs, rows and experiments.
     Catalog,
@@ -104,6 +104,8 @@ struct ShopRecord {
     /// The users who may have data, by name and home.
     users: BTreeSet<(String, UserHome)>,
     violations: Vec<PromiseViolation>,
+    /// The last round of each task. A later run goes on from there, so its journeys have new users.
+    rounds: BTreeMap<ShopTask, u64>,
 }
 
 /// A shop on one cluster.
@@ -143,7 +145,10 @@ impl<H: ShopHost> Shop<H> {
         let mut dice = ChaCha8Rng::seed_from_u64(self.seed ^ 0x7368_6f70);
         dice.set_stream(task as u64);
         let factor = if ShopTask::OF_STAFF.contains(&task) { STAFF_PAUSE_FACTOR } else { 1 };
-        for round in 1.. {
+        let earlier = self.record.lock().rounds.get(&task).copied().unwrap_or(0);
+        for count in 1.. {
+            let round = earlier + count;
+            self.record.lock().rounds.insert(task, round);
             // A round that gets no answer ends early.
             let _ = match task {
                 ShopTask::Catalog => self.change_catalog(round, &mut dice).await,
@@ -155,11 +160,11 @@ impl<H: ShopHost> Shop<H> {
                 ShopTask::Law => self.change_law(round).await,
                 ShopTask::Learning => self.train_models(round).await,
             };
-            let pause = Duration::from_millis(factor * round * dice.random_range(ROUND_PAUSE_MS));
+            let pause = Duration::from_millis(factor * count * dice.random_range(ROUND_PAUSE_MS));
             let mut closing = self.is_closing.subscribe();
             let is_closing =
                 timeout(pause, closing.wait_for(|is_closing| *is_closing)).await.is_ok();
-            if is_closing && round >= rounds_min {
+            if is_closing && count >= rounds_min {
                 return;
             }
         }

@@ -3,6 +3,7 @@
 use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRow, OrdersChange};
 
 use super::anonymous_events::aggregate;
+use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
 use crate::division::{DividedPage, GroupDivision};
 use crate::read::{count_erased_since, read_counts, read_erasure, read_lineage};
@@ -101,6 +102,23 @@ fn users_of_both_formats_read_as_before_and_leave_nothing_behind() {
         replica.apply(replica.builder.erase_user(&key, &wish, NOW).unwrap()).unwrap();
     }
     assert!(groups.iter().all(|it| read_counts(&it.reader()).unwrap().items.is_empty()));
+}
+
+#[test]
+fn a_user_s_events_and_counts_expire_in_the_new_group() {
+    let (mut parent, anna) = (UsersReplica::new(), find_leaver());
+    let old = UserEvent { at: days_ago(200), ..test_event("old", "tent", "like") };
+    parent.record_events(&anna, &[old, test_event("new", "stove", "like")]);
+    let mut groups = divide(parent);
+    let home = &mut groups[group_of(&anna)];
+    expire(home, &[&anna], RetentionLimits { events_before_ms: days_ago(180).0, ..KEEP_ALL });
+    assert_eq!(
+        Vec::from_iter(home.read_events(&anna).iter().map(|it| it.item.as_str())),
+        ["stove"]
+    );
+    let all = RetentionLimits { events_before_ms: i64::MAX, unused_before_ms: i64::MAX };
+    expire(home, &[&anna], all);
+    assert_eq!(list_popular(&groups, 1), []);
 }
 
 #[test]
