@@ -3,9 +3,10 @@
 use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::limits::CLOCK_SKEW_MS_MAX;
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
 use bailiwick_node_users::crypto::UserDigest;
-use bailiwick_node_users::{StoredRequestFacts, UserClaim};
+use bailiwick_node_users::{CommandRefusal, StoredRequestFacts, UserClaim};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
@@ -173,6 +174,16 @@ impl ServiceContext {
         request: Request<T>,
     ) -> Result<(VerifiedCaller, T), Failure> {
         Ok((self.admit_caller(method, read_caller(request.metadata())?)?, request.into_inner()))
+    }
+
+    /// An erasure's time counts only up to this node's clock. If that is far behind, it seems older than the stored
+    /// choice. Another node, or a later try, must then get the chance to store it.
+    pub(super) fn blame_clock(&self, caller: &VerifiedCaller, failure: Failure) -> Failure {
+        let is_behind = self.now().plus_ms(CLOCK_SKEW_MS_MAX) < caller.asked_at;
+        if is_behind && failure == CommandRefusal::superseded().into() {
+            return Failure::unavailable("this node's clock is behind the router's; ask again");
+        }
+        failure
     }
 
     /// Verifies the caller that a router has stated, for a method.

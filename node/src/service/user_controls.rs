@@ -94,7 +94,8 @@ impl Person for UserService {
         let (caller, _) = self.context.accept(request)?;
         let user = self.users.require_stored_user(&caller).await?;
         let is_known = self.is_known(&caller, &user).await?;
-        Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
+        let answer = self.erasures.erase_user(&caller, is_known).await;
+        Ok(Response::new(answer.map_err(|failure| self.context.blame_clock(&caller, failure))?))
     }
 
     async fn complain(&self, request: Request<v1::ComplaintRequest>) -> RpcResult<v1::Complaint> {

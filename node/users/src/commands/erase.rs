@@ -56,7 +56,8 @@ pub(crate) fn apply(
     let asked_at = if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
     let previous =
         ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
-    previous.check_not_erased_since(asked_at)?;
+    let times = (UnixMillis(change.asked_ms), asked_at);
+    CommandRefusal::check_request_time(times, |at| previous.check_not_erased_since(at))?;
     let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
         previous
     } else {
@@ -100,7 +101,7 @@ pub(crate) fn apply(
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     if let Some(writer) = opened {
         left_ms = skip_damaged(writer.read_consent(batch))?.flatten().map_or(0, |it| it.left_ms);
-        check_no_later_choice(batch, &writer, asked_at)?;
+        CommandRefusal::check_request_time(times, |at| check_no_later_choice(batch, &writer, at))?;
         describe_user(batch, &writer, change, &mut row)?;
         uncount_and_mark(batch, &writer, &tombstone)?;
     }

@@ -118,7 +118,9 @@ impl ConsentState {
         let asked_at =
             if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
         let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
-        let mut after = known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }))?.choices;
+        let merge = |asked_at| known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }));
+        let mut after =
+            CommandRefusal::check_request_time((patch.asked_at, asked_at), merge)?.choices;
         // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
         if version < LogVersion::PERSONS && patch.merged.is_none() {
             after.left_at = self.left_at.filter(|_| patch.consent.is_none());

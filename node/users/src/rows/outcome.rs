@@ -1,11 +1,15 @@
 //! The outcome of a command to a users group.
 
 use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::{EventRow, UsersOutcome, UsersRefusal};
 use prost::Message as _;
 
 use super::consent::ConsentState;
 use crate::crypto::SealError;
+
+/// It has no code of its own, since earlier releases would take an unknown code for a success.
+const CLOCK_BEHIND: &str = "the clock of the group's leader is behind the router's; ask again";
 
 /// The refusal of a command. The command changed nothing, and every replica refuses it alike.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,9 +34,23 @@ impl CommandRefusal {
         Self { code: UsersRefusal::Salt, reason: reason.into() }
     }
 
-    pub(crate) fn superseded() -> Self {
+    /// Returns the refusal of a request from before the user's last word.
+    #[must_use]
+    pub fn superseded() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
         Self { code: UsersRefusal::Late, reason: reason.to_owned() }
+    }
+
+    /// Runs a check of a request's time. The leader's clock may have lowered that time. If only this makes the request
+    /// late, it is still refused, but not for good.
+    pub(crate) fn check_request_time<T, E: From<Self>>(
+        (stated, lowered): (UnixMillis, UnixMillis),
+        check: impl Fn(UnixMillis) -> Result<T, E>,
+    ) -> Result<T, E> {
+        check(lowered).or_else(|_| {
+            check(stated.max(lowered))?;
+            Err(Self { code: UsersRefusal::Late, reason: CLOCK_BEHIND.to_owned() }.into())
+        })
     }
 
     pub(crate) fn erased() -> Self {
@@ -55,6 +73,7 @@ impl CommandRefusal {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self.code {
+            UsersRefusal::Late if self.reason == CLOCK_BEHIND => ErrorKind::Unavailable,
             UsersRefusal::Malformed | UsersRefusal::Full => ErrorKind::Invalid,
             UsersRefusal::Newer
             | UsersRefusal::Salt

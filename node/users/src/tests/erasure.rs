@@ -1,5 +1,6 @@
 //! Tests of erasure: which rows are deleted, which traces remain, and which late data is refused.
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Consent;
 use bailiwick_core::time::DAY_MS;
@@ -485,6 +486,32 @@ proptest! {
                 prop_assert_eq!(&a.0, &b.0);
                 prop_assert!((a.1 / (b.1 * ratio) - 1.0).abs() < 1e-9, "{:?} {:?}", a, b);
             }
+        }
+    }
+}
+
+#[test]
+fn a_leader_whose_clock_is_behind_refuses_no_choice_and_no_erasure_for_good() {
+    let (mut replica, anna) = (UsersReplica::new(), test_user_key("anna"));
+    let choose = |replica: &UsersReplica, answer, when: CommandTime| {
+        let patch = ConsentPatch {
+            asked_at: when.asked_at,
+            consent: Some(answer),
+            ..ConsentPatch::default()
+        };
+        replica.builder.put_consent(&replica.reader(), &anna, patch, when).unwrap()
+    };
+    let when = |asked_ms, stamp_ms| CommandTime {
+        asked_at: NOW.plus_ms(asked_ms),
+        proposed_at: NOW.plus_ms(stamp_ms),
+    };
+    replica.apply(choose(&replica, Consent::Granted, when(0, 0))).unwrap();
+    for (when, kind) in
+        [(when(1, -7000), ErrorKind::Unavailable), (when(-1, -7000), ErrorKind::Stale)]
+    {
+        let erase = replica.builder.erase_user(&anna, &UserErasure::default(), when).unwrap();
+        for command in [choose(&replica, Consent::Refused, when), erase] {
+            assert_eq!(replica.apply(command).unwrap_err().kind(), kind);
         }
     }
 }
