@@ -67,6 +67,7 @@ class Cost(test_growth.GrowingDomain):
         self.idle_share = self.print_idle_cost(nodes)
         holders = self.keep_router_to_n0(nodes, USERS)
         self.connection = http.client.HTTPConnection("edge", 8080)
+        self.addCleanup(self.connection.close)
         near = [token for token, own in holders.items() if "n0" in own]
         far = [token for token, own in holders.items() if "n0" not in own]
         for kinds in (["recommendations"], ["events", "recommendations"]):
