@@ -4,12 +4,13 @@
 //! cargo bench -p bailiwick-ann -- synthetic <rows> <dimensions> <out>
 //! cargo bench -p bailiwick-ann -- text <folder> <metric> <out>
 //! cargo bench -p bailiwick-ann -- raw <folder> <dimensions> <metric> <out>
+//! cargo bench -p bailiwick-ann -- growth <rows>,<rows>,.. <dimensions> <out>
 //! cargo bench -p bailiwick-ann -- live <rows> <dimensions> <writes a second> <seconds>
 //! cargo bench -p bailiwick-ann -- open <rows> <dimensions>
 //! ```
 //!
-//! For example `synthetic 200000 64 out/` or `text <folder> cosine out/`. `open` reads and maps an index file. More
-//! words may follow:
+//! For example `synthetic 200000 64 out/` or `text <folder> cosine out/`. `growth` measures made-up sets of several
+//! sizes in turns, and writes a folder for each. `open` reads and maps an index file. More words may follow:
 //!
 //! - `plain=200` also measures `hnsw_rs` alone, with this `ef_construction`.
 //! - `peers=<script>` also measures external engines.
@@ -19,12 +20,12 @@
 //! - `rounds=5`, `efs=10,20,40` and `index=<file>` set rounds, values of `ef` and the index file.
 //! - `refine=96` and `threads=2` set the candidates for a node's links and the threads of the build.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use bailiwick_ann::bench::{
-    BenchConfig, BenchError, DataSource, LiveConfig, OpenConfig, run_live_bench, run_open_bench,
-    run_recall_bench,
+    BenchConfig, BenchError, BenchReport, DataSource, LiveConfig, OpenConfig, run_live_bench,
+    run_open_bench, run_recall_benches,
 };
 use bailiwick_ann::{IndexOptions, Metric, VectorPrecision};
 
@@ -39,23 +40,31 @@ fn main() -> ExitCode {
     if let Some(config) = parse_open_config(&words, scratch) {
         return print_report(run_open_bench(&config, &progress));
     }
-    let Some((config, out)) = parse_config(&words) else {
+    let Some(runs) = parse_growth_configs(&words).or_else(|| Some(vec![parse_config(&words)?]))
+    else {
         eprintln!(
             "synthetic <rows> <dimensions> <out> | text <folder> <metric> <out> | raw <folder> <dimensions> <metric> <out>"
         );
         return ExitCode::from(2);
     };
-    match run_recall_bench(&config, &|what| eprintln!("{what}")) {
-        Ok(report) => {
-            let write = |name: &str, text: String| std::fs::write(out.join(name), text);
-            let written = std::fs::create_dir_all(&out)
-                .and_then(|()| write("ann.json", report.to_json()))
-                .and_then(|()| write("ann.svg", report.to_svg()));
-            eprintln!("{}", report.to_table());
+    let (configs, folders): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
+    match run_recall_benches(&configs, &progress) {
+        Ok(reports) => {
+            reports.iter().for_each(|report| eprintln!("{}", report.to_table()));
+            let written = reports
+                .iter()
+                .zip(&folders)
+                .try_for_each(|(report, out)| write_curves(report, out));
             if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Err(error) => print_error(&error),
     }
+}
+
+fn write_curves(report: &BenchReport, out: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(out)?;
+    std::fs::write(out.join("ann.json"), report.to_json())?;
+    std::fs::write(out.join("ann.svg"), report.to_svg())
 }
 
 fn print_report(outcome: Result<impl std::fmt::Display, BenchError>) -> ExitCode {
@@ -121,6 +130,16 @@ fn parse_options<'a>(after: &impl Fn(&str) -> Option<&'a str>) -> IndexOptions {
         threads: number("threads=", usual.threads),
         ..usual
     }
+}
+
+/// Returns what `synthetic` would run for each size. The sizes can't share an index file.
+fn parse_growth_configs(words: &[String]) -> Option<Vec<(BenchConfig, PathBuf)>> {
+    let [command, sizes, width, out, rest @ ..] = words else { return None };
+    let parse_size = |rows: &str| {
+        let first = ["synthetic", rows, width, &format!("{out}/{rows}")].map(str::to_owned);
+        parse_config(&[&first, rest].concat()).filter(|(config, _)| config.index_file.is_none())
+    };
+    (command == "growth").then(|| sizes.split(',').map(parse_size).collect())?
 }
 
 fn parse_config(words: &[String]) -> Option<(BenchConfig, PathBuf)> {

@@ -66,7 +66,8 @@ impl SyntheticVectors {
             best.truncate(k);
         }
         best.sort_unstable_by(better);
-        best.into_iter().map(|(_, row)| row).collect()
+        // `into_iter` would hand the memory of all scores on to the answer.
+        best.iter().map(|&(_, row)| row).collect()
     }
 
     /// Builds the graph of `hnsw_rs` over the vectors. This takes long.

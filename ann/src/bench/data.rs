@@ -37,6 +37,8 @@ pub(crate) struct FilterCase {
 
 /// The greatest number of queries under a filter. Some engines take a tenth of a second for one.
 const FILTERED_QUERIES_MAX: usize = 200;
+/// The queries whose exact answers come from one pass over the vectors.
+const QUERIES_PER_SCAN: usize = 50;
 
 impl BenchDataset {
     fn new(
@@ -139,20 +141,22 @@ fn ground_truth(
     queries: &[&[f32]],
     rows: Option<&Bitmap>,
 ) -> Vec<Vec<RowId>> {
-    let best = |query: &&[f32]| {
-        let candidates =
-            base.iter().zip(0u32..).filter(|(_, r)| rows.is_none_or(|set| set.contains(*r)));
-        let mut scored: Vec<(f32, RowId)> =
-            candidates.map(|(v, row)| (space.score_pair(query, v), row)).collect();
-        let order = |a: &(f32, RowId), b: &(f32, RowId)| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1));
-        if scored.len() > K {
-            scored.select_nth_unstable_by(K, order);
-            scored.truncate(K);
+    let find_best = |queries: &[&[f32]]| {
+        let mut lists: Vec<Vec<(f32, RowId)>> = vec![Vec::new(); queries.len()];
+        for (vector, row) in
+            base.iter().zip(0..).filter(|(_, r)| rows.is_none_or(|set| set.contains(*r)))
+        {
+            for (best, query) in lists.iter_mut().zip(queries) {
+                let score = space.score_pair(query, vector);
+                if best.get(K - 1).is_none_or(|least| score > least.0) {
+                    best.insert(best.partition_point(|other| other.0 >= score), (score, row));
+                    best.truncate(K);
+                }
+            }
         }
-        scored.sort_unstable_by(order);
-        scored.into_iter().map(|(_, row)| row).collect()
+        lists.into_iter().map(|best| best.iter().map(|&(_, row)| row).collect())
     };
-    queries.par_iter().map(best).collect()
+    queries.par_chunks(QUERIES_PER_SCAN).flat_map_iter(find_best).collect()
 }
 
 fn sample_normal(rng: &mut ChaCha8Rng) -> f32 {

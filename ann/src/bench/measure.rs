@@ -82,26 +82,46 @@ impl<'a> EngineSet<'a> {
     }
 }
 
+/// The engines of one dataset, and the points of their curves.
+struct DatasetRun<'a> {
+    set: &'a BenchDataset,
+    engines: EngineSet<'a>,
+    points: Vec<CurvePoint>,
+}
+
+/// Measures the engines on each dataset, and returns a report for each. The datasets take turns too.
 pub(crate) fn measure_engines(
-    set: &BenchDataset,
-    config: &BenchConfig,
+    sets: &[(BenchDataset, &BenchConfig)],
     progress: &dyn Fn(&str),
-) -> Result<BenchReport, BenchError> {
-    let mut engines = EngineSet::build(set, config, progress)?;
-    let mut points = list_points(set, config, &engines.others);
-    run_first_round(set, &mut engines, &mut points, progress)?;
-    for round in 2..=config.rounds {
-        progress(&format!("round {round} of {}", config.rounds));
-        for point in points.iter_mut().filter(|point| !point.is_slow()) {
-            let pass = engines.run_pass(set, point)?;
-            point.keep_fastest(pass);
+) -> Result<Vec<BenchReport>, BenchError> {
+    let mut runs = Vec::new();
+    for (set, config) in sets {
+        let engines = EngineSet::build(set, config, progress)?;
+        runs.push(DatasetRun { set, points: list_points(set, config, &engines.others), engines });
+    }
+    for run in &mut runs {
+        run_first_round(run.set, &mut run.engines, &mut run.points, progress)?;
+    }
+    let rounds = sets.iter().map(|(_, config)| config.rounds).max().unwrap_or_default();
+    for round in 2..=rounds {
+        progress(&format!("round {round} of {rounds}"));
+        for DatasetRun { set, engines, points } in &mut runs {
+            for point in points.iter_mut().filter(|point| !point.is_slow()) {
+                let pass = engines.run_pass(set, point)?;
+                point.keep_fastest(pass);
+            }
         }
     }
-    let rows = points
-        .iter()
-        .filter_map(|point| point.to_report_row(set, engines.build_costs(point.engine)))
-        .collect();
-    Ok(BenchReport { rows })
+    Ok(runs.iter().map(DatasetRun::to_report).collect())
+}
+
+impl DatasetRun<'_> {
+    fn to_report(&self) -> BenchReport {
+        let to_row = |point: &CurvePoint| {
+            point.to_report_row(self.set, self.engines.build_costs(point.engine))
+        };
+        BenchReport { rows: self.points.iter().filter_map(to_row).collect() }
+    }
 }
 
 /// Runs the first round, which also finds where the curves end.

@@ -109,7 +109,28 @@ pub fn run_recall_bench(
     config: &BenchConfig,
     progress: &dyn Fn(&str),
 ) -> Result<BenchReport, BenchError> {
-    progress("making the set and its exact answers");
+    let mut reports = run_recall_benches(std::slice::from_ref(config), progress)?;
+    Ok(reports.pop().unwrap_or_default())
+}
+
+/// Runs several recall benchmarks in turns, so that their times can be compared. Returns a report for each. All get
+/// the greatest number of rounds that one asks for.
+///
+/// # Errors
+/// [`BenchError`] if the vectors can't be read or an engine fails.
+pub fn run_recall_benches(
+    configs: &[BenchConfig],
+    progress: &dyn Fn(&str),
+) -> Result<Vec<BenchReport>, BenchError> {
+    let mut sets = Vec::new();
+    for config in configs {
+        progress("making the set and its exact answers");
+        sets.push((load_dataset(config)?, config));
+    }
+    measure::measure_engines(&sets, progress)
+}
+
+fn load_dataset(config: &BenchConfig) -> Result<data::BenchDataset, BenchError> {
     let mut set = match &config.source {
         DataSource::Synthetic { rows, dimensions, seed } => {
             data::BenchDataset::generate(*rows, *dimensions, config.queries, *seed)?
@@ -122,5 +143,35 @@ pub fn run_recall_bench(
     if !config.filtered {
         set.cases.truncate(1);
     }
-    measure::measure_engines(&set, config, progress)
+    Ok(set)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sets_that_take_turns_get_the_recalls_that_each_gets_alone() {
+        let configs = [300, 1500].map(|rows| BenchConfig {
+            source: DataSource::Synthetic { rows, dimensions: 8, seed: 1 },
+            queries: 60,
+            rounds: 2,
+            efs: vec![10, 400],
+            baseline_ef_construction: None,
+            engines_script: None,
+            filtered: false,
+            index_file: None,
+            options: crate::IndexOptions::default(),
+        });
+        let list_recalls = |report: &BenchReport| {
+            Vec::from_iter(report.rows.iter().map(|row| (row.data.clone(), row.ef, row.recall)))
+        };
+        let together = run_recall_benches(&configs, &|_| ()).unwrap();
+        assert_eq!(together.len(), configs.len());
+        for (report, config) in together.iter().zip(&configs) {
+            assert!(report.rows.iter().any(|row| row.recall > 0.99));
+            let alone = run_recall_bench(config, &|_| ()).unwrap();
+            assert_eq!(list_recalls(report), list_recalls(&alone));
+        }
+    }
 }

@@ -54,7 +54,7 @@ impl CandidateList {
     }
 
     #[inline(always)]
-    fn keys(&self) -> &[i64] {
+    fn sorted_keys(&self) -> &[i64] {
         self.blocks.as_flattened().get(..self.len).unwrap_or_default()
     }
 
@@ -73,14 +73,14 @@ impl CandidateList {
 
     #[inline(always)]
     fn drop_last_while(&mut self, is_dropped: impl Fn(i64) -> bool) {
-        while self.keys().last().is_some_and(|key| is_dropped(*key)) {
+        while self.sorted_keys().last().is_some_and(|key| is_dropped(*key)) {
             self.drop_last();
         }
     }
 
     #[inline(always)]
     fn drop_last(&mut self) {
-        if let Some(&key) = self.keys().last() {
+        if let Some(&key) = self.sorted_keys().last() {
             self.len -= 1;
             self.passing_len -= usize::from(key & FAILING == 0);
         }
@@ -97,7 +97,7 @@ impl CandidateList {
     pub(crate) fn score_at_rank(&self, rank: usize) -> Option<i32> {
         let at = rank.checked_sub(1)?;
         if self.has_only_passing() {
-            return self.keys().get(at).map(|&key| key_score(key));
+            return self.sorted_keys().get(at).map(|&key| key_score(key));
         }
         self.iter_passing().nth(at).map(|(score, _)| score)
     }
@@ -128,7 +128,7 @@ impl CandidateList {
             self.drop_last_while(|key| key & FAILING != 0);
         }
         if self.passing_len == self.ef || self.len == CANDIDATES_MAX {
-            self.threshold = self.keys().last().map_or(i32::MIN, |&key| key_score(key));
+            self.threshold = self.sorted_keys().last().map_or(i32::MIN, |&key| key_score(key));
         }
     }
 
@@ -154,7 +154,10 @@ impl CandidateList {
 
     /// The passing candidates, best first, with the scores of their codes.
     pub(crate) fn iter_passing(&self) -> impl Iterator<Item = (i32, u32)> {
-        self.keys().iter().filter(|k| *k & FAILING == 0).map(|&k| (key_score(k), key_node(k)))
+        self.sorted_keys()
+            .iter()
+            .filter(|k| *k & FAILING == 0)
+            .map(|&k| (key_score(k), key_node(k)))
     }
 }
 
