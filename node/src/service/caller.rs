@@ -180,7 +180,7 @@ impl ServiceContext {
     /// choice. Another node, or a later try, must then get the chance to store it.
     pub(super) fn blame_clock(&self, caller: &VerifiedCaller, failure: Failure) -> Failure {
         let is_behind = self.now().plus_ms(CLOCK_SKEW_MS_MAX) < caller.asked_at;
-        if is_behind && failure == CommandRefusal::superseded().into() {
+        if is_behind && failure == CommandRefusal::too_late().into() {
             return Failure::unavailable("this node's clock is behind the router's; ask again");
         }
         failure

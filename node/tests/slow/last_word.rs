@@ -15,11 +15,13 @@ use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_node::upkeep::ScanOrder;
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{UserRecord, read};
+use bailiwick_proto::v1::person_server::Person as _;
+use bailiwick_proto::{edge, v1};
 
 use self::calls::{ServerKeys, create_keys};
 use self::model::{Act, Call, Home, PersonModel};
 use crate::retention::pass_days;
-use crate::world::{HOMES, TestCluster};
+use crate::world::{HOMES, TestCluster, request};
 
 const LIVES: u64 = 150;
 /// The steps of a life before and after the days pass.
@@ -311,4 +313,25 @@ async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
     }
     assert!(broken.is_empty());
     assert!(u64::from(linked_count) > LIVES, "only {linked_count} events were linked");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
+    let (world, lag) = (TestCluster::with_one_node().await, Duration::from_secs(20));
+    let (users, chosen_ms) =
+        (&world.services(TestCluster::of_domain("us")).users, world.clock()().0);
+    let anna = |asked_ms| edge::Caller { asked_ms, ..world.caller("anna", "US-CA", "person") };
+    let erase = |asked_ms| users.erase(request(anna(asked_ms), v1::EraseRequest {}));
+    let choice = v1::PutConsentRequest { consent: Some("granted".into()), ..Default::default() };
+    users.put_consent(request(anna(chosen_ms), choice)).await.unwrap();
+    let too_late = erase(chosen_ms - 1).await.unwrap_err().code();
+    assert_ne!(too_late, tonic::Code::Unavailable);
+
+    world.set_clocks_back(lag);
+    let refusal = erase(chosen_ms + 1).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
+    assert!(refusal.message().contains("this node's clock"), "{refusal}");
+    world.pass(lag);
+    erase(chosen_ms + 1).await.unwrap();
+    world.stop().await;
 }

@@ -183,7 +183,7 @@ impl KnownUser {
         // The merge of a move brings its own times, which may be older than a departure.
         let left_at = own.left_at.filter(|_| patch.merged.is_none());
         if patch.asked_at < own.asked_at || Some(patch.asked_at) < left_at {
-            return Err(CommandRefusal::superseded());
+            return Err(CommandRefusal::too_late());
         }
         own.asked_at = patch.asked_at;
         if let Some(consent) = patch.consent {

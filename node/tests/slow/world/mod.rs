@@ -144,6 +144,10 @@ impl TestCluster {
         self.ahead_ms.fetch_add(ms, Ordering::Relaxed);
     }
 
+    pub fn set_clocks_back(&self, time: Duration) {
+        self.ahead_ms.fetch_sub(i64::try_from(time.as_millis()).unwrap(), Ordering::Relaxed);
+    }
+
     pub fn data_dir(&self, name: &str) -> PathBuf {
         self.root.path().join("nodes").join(name)
     }

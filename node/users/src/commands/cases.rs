@@ -49,7 +49,7 @@ pub(super) fn record_complaint(
             stored
         }
         // An answer must not bring back a user who was erased meanwhile.
-        None if new.text.is_empty() => return Err(CommandRefusal::superseded().into()),
+        None if new.text.is_empty() => return Err(CommandRefusal::too_late().into()),
         None if batch.stored_rows(&prefix).len() >= COMPLAINTS_MAX => {
             let reason = format!("{COMPLAINTS_MAX} complaints are stored, no more fit");
             return Err(CommandRefusal::limit_exceeded(reason).into());

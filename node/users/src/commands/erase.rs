@@ -16,7 +16,7 @@ use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::rows::bucket::open_bucket;
 use crate::rows::command_batch::CommandBatch;
-use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
 use crate::rows::tombstone::{ErasureRecord, PendingTombstone, find_departure, tombstone_key};
@@ -56,8 +56,8 @@ pub(crate) fn apply(
     let asked_at = if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
     let previous =
         ErasureRecord::from_row(batch.cipher, &user, batch.get_plain(&tombstone_key(&user))?, now)?;
-    let times = (UnixMillis(change.asked_ms), asked_at);
-    CommandRefusal::check_request_time(times, |at| previous.check_not_erased_since(at))?;
+    let time = RequestTime { stated: UnixMillis(change.asked_ms), lowered: asked_at };
+    CommandRefusal::check_request_time(time, |at| previous.check_not_erased_since(at))?;
     let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
         previous
     } else {
@@ -101,7 +101,7 @@ pub(crate) fn apply(
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     if let Some(writer) = opened {
         left_ms = skip_damaged(writer.read_consent(batch))?.flatten().map_or(0, |it| it.left_ms);
-        CommandRefusal::check_request_time(times, |at| check_no_later_choice(batch, &writer, at))?;
+        CommandRefusal::check_request_time(time, |at| check_no_later_choice(batch, &writer, at))?;
         describe_user(batch, &writer, change, &mut row)?;
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
@@ -183,7 +183,7 @@ fn check_no_later_choice(
     asked_at: UnixMillis,
 ) -> Result<(), ApplyError> {
     match skip_damaged(writer.read_consent(batch))?.flatten() {
-        Some(consent) if asked_at.0 < consent.asked_ms => Err(CommandRefusal::superseded().into()),
+        Some(consent) if asked_at.0 < consent.asked_ms => Err(CommandRefusal::too_late().into()),
         _ => Ok(()),
     }
 }

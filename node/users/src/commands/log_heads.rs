@@ -23,7 +23,7 @@ pub(super) fn extend_head(
     let new = || LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
     let mut row = batch.get_plain(&at)?.unwrap_or_else(new);
     if head.file.is_empty() || head.offset != count_sealed(&row) {
-        return Err(CommandRefusal::superseded().into());
+        return Err(CommandRefusal::too_late().into());
     }
     row.lengths.push(head.length);
     (row.digest, row.signature) =

@@ -9,7 +9,7 @@ use bailiwick_proto::store::{ConsentChange, ConsentRow, InterestsRow};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::outcome::CommandRefusal;
+use super::outcome::{CommandRefusal, RequestTime};
 use super::schema::{FORMAT, ROW_BYTES_MAX};
 use crate::{AnswerMeaning, AnswerTimes, KnownUser, UserAnswer, UserClaim};
 
@@ -119,8 +119,8 @@ impl ConsentState {
             if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
         let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
         let merge = |asked_at| known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }));
-        let mut after =
-            CommandRefusal::check_request_time((patch.asked_at, asked_at), merge)?.choices;
+        let time = RequestTime { stated: patch.asked_at, lowered: asked_at };
+        let mut after = CommandRefusal::check_request_time(time, merge)?.choices;
         // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
         if version < LogVersion::PERSONS && patch.merged.is_none() {
             after.left_at = self.left_at.filter(|_| patch.consent.is_none());

@@ -11,6 +11,15 @@ use crate::crypto::SealError;
 /// It has no code of its own, since earlier releases would take an unknown code for a success.
 const CLOCK_BEHIND: &str = "the clock of the group's leader is behind the router's; ask again";
 
+/// The time at which a router received a request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestTime {
+    /// By the router's clock.
+    pub(crate) stated: UnixMillis,
+    /// The same time, or an earlier one if the leader's clock is behind.
+    pub(crate) lowered: UnixMillis,
+}
+
 /// The refusal of a command. The command changed nothing, and every replica refuses it alike.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
@@ -36,7 +45,7 @@ impl CommandRefusal {
 
     /// Returns the refusal of a request from before the user's last word.
     #[must_use]
-    pub fn superseded() -> Self {
+    pub fn too_late() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
         Self { code: UsersRefusal::Late, reason: reason.to_owned() }
     }
@@ -44,7 +53,7 @@ impl CommandRefusal {
     /// Runs a check of a request's time. The leader's clock may have lowered that time. If only this makes the request
     /// late, it is still refused, but not for good.
     pub(crate) fn check_request_time<T, E: From<Self>>(
-        (stated, lowered): (UnixMillis, UnixMillis),
+        RequestTime { stated, lowered }: RequestTime,
         check: impl Fn(UnixMillis) -> Result<T, E>,
     ) -> Result<T, E> {
         check(lowered).or_else(|_| {

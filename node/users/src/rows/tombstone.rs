@@ -75,7 +75,7 @@ impl ErasureRecord {
         &self,
         asked_at: UnixMillis,
     ) -> Result<(), CommandRefusal> {
-        if self.is_erased_after(asked_at) { Err(CommandRefusal::superseded()) } else { Ok(()) }
+        if self.is_erased_after(asked_at) { Err(CommandRefusal::too_late()) } else { Ok(()) }
     }
 
     /// Returns whether the user asked for erasure later than `asked_at`. A request without a time does not
