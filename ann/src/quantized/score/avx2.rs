@@ -35,12 +35,14 @@ impl CodeTable<'_> {
         found: &mut ScoredIds,
     ) {
         let table = if IS_ONE_LINE { &CodeTable { lines: 1, ..*self } } else { self };
-        table.prefetch_codes(batch.next, table.lines);
+        // All prefetches at once would fill the processor's queue, and it would wait before it scores anything.
+        let mut next = batch.next.chunks(LANES);
         let (offset, above) = (table.sum_offsets(), _mm256_set1_epi32(above));
         let lanes = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
         let last = _mm256_set1_epi32(i32::try_from(table.last).unwrap_or(i32::MAX));
         let mut len = 0;
         for group in batch.ids.chunks(LANES) {
+            table.prefetch_codes(next.next().unwrap_or_default(), table.lines);
             let count = i32::try_from(group.len()).unwrap_or_default();
             let used = _mm256_cmpgt_epi32(_mm256_set1_epi32(count), lanes);
             // SAFETY: the load touches only the lanes that the group has. The others become 0.
@@ -64,6 +66,7 @@ impl CodeTable<'_> {
             }
             len += keep.count_ones() as usize;
         }
+        next.for_each(|some| table.prefetch_codes(some, table.lines));
         found.len = len;
     }
 
