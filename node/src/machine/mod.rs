@@ -108,6 +108,7 @@ pub struct LocalMachine {
     pub(crate) started_at: Instant,
     /// True once every group has been confirmed since the start.
     pub(crate) is_warm: AtomicBool,
+    pub(crate) is_stopping: AtomicBool,
     /// The findings of checks that run in the background, by topic.
     findings: Mutex<BTreeMap<&'static str, Vec<String>>>,
     router_calls: Mutex<BTreeMap<String, Instant>>,
@@ -152,6 +153,7 @@ impl LocalMachine {
                 .into(),
             started_at: Instant::now(),
             is_warm: false.into(),
+            is_stopping: false.into(),
             findings: Mutex::default(),
             router_calls: Mutex::default(),
         }

@@ -2,17 +2,39 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use bailiwick_core::ids::NodeId;
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::peer_rpc::PeerRpcHandler;
-use bailiwick_node_cluster::replication::{HelloBuilder, PeerStatuses, RaftGroups};
+use bailiwick_node_cluster::replication::{HelloBuilder, PeerStatuses, RaftGroups, exchange_hello};
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::peer::Hello;
 use bailiwick_raft::types::RaftId;
+use futures::future::join_all;
 
 use super::groups::{DerivedViews, StartContext};
+use crate::components::NodeComponents;
+
+/// A silent peer must not hold up a move or a stop.
+const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Tells the connected peers of a change now, if it concerns them. The next round of hellos may be seconds away.
+pub(super) async fn greet_peers(
+    parts: &NodeComponents,
+    hello_builder: &HelloBuilder,
+    is_concerned: impl Fn(&NodeId) -> bool,
+) {
+    let NodeComponents { mesh, peer_statuses, context, .. } = parts;
+    let mut peers = mesh.peer_directory().node_ids();
+    peers.retain(|peer| is_concerned(peer) && mesh.is_connected(peer));
+    let greet = |peer| exchange_hello(mesh, peer, hello_builder, peer_statuses, &context.clock);
+    let _ =
+        tokio::time::timeout(GREETING_TIMEOUT, join_all(Vec::from_iter(peers.iter().map(greet))))
+            .await;
+}
 
 impl StartContext<'_> {
     pub(super) fn build_hello(
@@ -46,6 +68,7 @@ impl StartContext<'_> {
                 ledger,
                 cluster_id: view.cluster_id,
                 holds_upgrade: machine.upgrade.is_held(),
+                is_stopping: machine.is_stopping.load(Ordering::Relaxed),
                 retired_ids: view.ledger.retired_ids(peer).collect(),
                 peer_addresses: view
                     .nodes

@@ -21,6 +21,7 @@ pub mod wide_machine;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_auth::TokenVerifier;
@@ -209,14 +210,25 @@ impl NodeCore {
         if let Some(backup) = &self.services.operator.upkeep.backup {
             let _ = tokio::time::timeout(grace / 4, backup.copy_all(BackupRound::Last)).await;
         }
-        let view = self.components.control.view();
-        let groups = Vec::from_iter(self.groups().iter());
-        let handovers = groups.iter().map(|group| group.hand_over(|heir| !view.should_rest(heir)));
-        let _ = tokio::time::timeout(grace / 4, join_all(Vec::from_iter(handovers))).await;
+        let _ = tokio::time::timeout(grace / 4, self.give_up_groups()).await;
         self.running.stop(grace / 4).await;
         self.components.mesh.shutdown(grace / 4).await;
         self.tasks.shutdown(grace / 4).await;
         self.running.flush_store().await;
+    }
+
+    /// Hands over all groups that this node leads, for good. The peers hear of it first. An heir that then leads too
+    /// many would otherwise hand one back.
+    pub async fn give_up_groups(&self) {
+        let NodeComponents { control, peer_statuses, machine, .. } = &*self.components;
+        machine.is_stopping.store(true, Ordering::Relaxed);
+        greeting::greet_peers(&self.components, &self.running.hello_builder, |_| true).await;
+        let view = &control.view();
+        let handovers = self.groups().iter().map(|group| async move {
+            group.finish_candidacy().await;
+            group.hand_over(peer_statuses, |heir| !view.should_rest(heir)).await;
+        });
+        join_all(Vec::from_iter(handovers)).await;
     }
 }
 

@@ -13,18 +13,17 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
-use bailiwick_node_cluster::replication::{
-    HelloBuilder, MembershipKeeper, RaftGroup, exchange_hello, run_pulse,
-};
+use bailiwick_node_cluster::replication::{HelloBuilder, MembershipKeeper, RaftGroup, run_pulse};
 use bailiwick_proto::peer::RowsRequest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::error::StartError;
+use super::greeting::greet_peers;
 use super::replicas::ReplicaHost;
 use crate::backup::BackupWriter;
 use crate::components::NodeComponents;
@@ -100,7 +99,8 @@ impl GroupMover {
             );
             if now != told {
                 told = now;
-                let _ = timeout(CALL_TIMEOUT, self.greet_domain()).await;
+                let domain = self.parts.context.domain();
+                greet_peers(&self.parts, &self.hello_builder, |peer| peer.domain == *domain).await;
             }
             sleep(if queue.groups.is_empty() { IDLE_INTERVAL } else { MOVING_INTERVAL }).await;
         }
@@ -169,16 +169,6 @@ impl GroupMover {
         }
         tracing::info!(group = %group.id(), "other nodes hold the group; its files here are deleted");
         self.host.end_stay(&group).await
-    }
-
-    /// Tells the domain of a change now. The next round of hellos may be seconds away.
-    async fn greet_domain(&self) {
-        let NodeComponents { mesh, peer_statuses, context, .. } = &*self.parts;
-        let mut peers = mesh.peer_directory().node_ids();
-        peers.retain(|peer| peer.domain == *context.domain() && mesh.is_connected(peer));
-        let greet =
-            |peer| exchange_hello(mesh, peer, &self.hello_builder, peer_statuses, &context.clock);
-        join_all(Vec::from_iter(peers.iter().map(greet))).await;
     }
 }
 

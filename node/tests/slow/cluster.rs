@@ -117,3 +117,33 @@ async fn a_node_with_another_number_of_users_groups_ends() {
     }
     world.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_stops_is_handed_no_group_until_it_has_started_again() {
+    let mut world = TestCluster::start().await;
+    let (stopping, group) = ("us-east-1", GroupId::Control);
+    let hand_to_it = async |world: &TestCluster| {
+        let Some(leader) = world.leader("control") else { return };
+        let leader = world.components(leader);
+        let group = leader.groups.get(&group).unwrap();
+        group.hand_over(&leader.peer_statuses, |heir| heir.name.as_str() == stopping).await;
+    };
+    let make_it_leader = async |world: &TestCluster| {
+        while world.leader("control") != Some(stopping) {
+            hand_to_it(world).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let limit = Duration::from_secs(60);
+    tokio::time::timeout(limit, make_it_leader(&world)).await.unwrap();
+
+    world.give_up_groups(stopping).await;
+    until("another node leads", || world.leader("control").is_some_and(|it| it != stopping)).await;
+    hand_to_it(&world).await;
+    assert!(world.leader("control").is_some_and(|leader| leader != stopping));
+
+    world.kill(stopping).await;
+    world.revive(stopping).await;
+    tokio::time::timeout(limit, make_it_leader(&world)).await.unwrap();
+    world.stop().await;
+}

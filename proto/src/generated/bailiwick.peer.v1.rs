@@ -46,6 +46,9 @@ pub struct Hello {
     /// The receiver's own marks, as `bailiwick.store.v1.PeerMarks`.
     #[prost(bytes = "vec", tag = "20")]
     pub heard_marks: ::prost::alloc::vec::Vec<u8>,
+    /// True once the node has begun to stop. No leader hands it a group any more.
+    #[prost(bool, tag = "21")]
+    pub is_stopping: bool,
     /// The fields from here on go only to nodes of the same domain.
     /// A value derived from each epoch key that the node has, by epoch.
     #[prost(btree_map = "uint32, bytes", tag = "12")]

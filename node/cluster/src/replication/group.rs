@@ -19,7 +19,7 @@ use bailiwick_raft::store::machine::StateReader;
 use bailiwick_raft::types::{EncodedCommand, GroupMember, LogVersion, RaftId, TypeConfig};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -283,6 +283,9 @@ impl RaftGroup {
         within: Duration,
     ) -> Result<CommittedCommand, GroupError> {
         (self.proposal_check)(&command).map_err(GroupError::Refused)?;
+        if matches!(self.raft.metrics().borrow_watched().running_state, Err(Fatal::Stopped)) {
+            return Err(GroupError::NoLeader { group: self.id.clone() });
+        }
         let command = EncodedCommand::new(stamp_command(&command, (self.clock)()));
         let written = timeout(within, self.raft.client_write(command)).await;
         match written {
@@ -374,10 +377,9 @@ fn map_write_error(
 ) -> GroupError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => GroupError::NoLeader { group },
-        // Another leader took over while the entry was under way. That leader may still commit it.
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            GroupError::Uncertain { group }
-        }
+        // Another leader took over, or this replica stopped, while the entry was under way. It may still be committed.
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))
+        | RaftError::Fatal(Fatal::Stopped) => GroupError::Uncertain { group },
         RaftError::APIError(other) => {
             GroupError::Refused(Failure::new(ErrorKind::Stale, other.to_string()))
         }
@@ -415,6 +417,8 @@ mod tests {
     fn a_write_whose_leader_was_replaced_is_uncertain_and_not_refused() {
         let leader = openraft::errors::ForwardToLeader::empty();
         let error = RaftError::APIError(ClientWriteError::LogEntryDiscarded(leader));
-        assert_eq!(map_write_error(GroupId::Control, &error).kind(), ErrorKind::Uncertain);
+        for error in [error, RaftError::Fatal(Fatal::Stopped)] {
+            assert_eq!(map_write_error(GroupId::Control, &error).kind(), ErrorKind::Uncertain);
+        }
     }
 }

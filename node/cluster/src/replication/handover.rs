@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 
 use super::pulse::pulse_of;
-use super::{ClockMonitor, PeerStatuses, RaftGroup, wire};
+use super::{ClockMonitor, HANDOVER_WAIT_MAX, PeerStatuses, RaftGroup, wire};
 use crate::replication::membership::bootstrap::log_version_of;
 
 /// The longest wait for the heir. After that, an election finds a leader.
@@ -70,8 +70,15 @@ impl RaftGroup {
         }
     }
 
-    /// Hands the group to the voter with the longest log among those that `may_lead`, if this node leads.
-    pub async fn hand_over(&self, may_lead: impl Fn(&NodeId) -> bool) {
+    /// Waits briefly while this node stands for election. A leader may just have handed it the group.
+    pub async fn finish_candidacy(&self) {
+        let waiting = self.raft().wait(Some(HANDOVER_WAIT_MAX));
+        let _ = waiting.metrics(|now| !now.state.is_candidate(), "an election's end").await;
+    }
+
+    /// Hands the group to the voter with the longest log among those that `may_lead`, if this node leads. A voter that
+    /// stops gets none: the group would have no leader until an election.
+    pub async fn hand_over(&self, statuses: &PeerStatuses, may_lead: impl Fn(&NodeId) -> bool) {
         let metrics = self.raft().metrics().borrow_watched().clone();
         let (members, Some(replication)) =
             (metrics.membership_config.membership(), &metrics.replication)
@@ -81,7 +88,10 @@ impl RaftGroup {
         let others = members.voter_ids().filter(|id| *id != metrics.id);
         let fit = others.filter(|id| {
             let node = members.get_node(id).map(|member| member.node_id());
-            node.is_some_and(|node| self.mesh.is_connected(&node) && may_lead(&node))
+            node.is_some_and(|node| {
+                let is_stopping = statuses.read_hello(&node, |hello, _| hello.is_stopping);
+                self.mesh.is_connected(&node) && is_stopping != Some(true) && may_lead(&node)
+            })
         });
         let matched = fit.filter_map(|id| Some((*replication.get(&id)?.as_ref()?, id)));
         let Some((_, heir)) = matched.max() else { return };

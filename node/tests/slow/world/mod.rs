@@ -231,6 +231,10 @@ impl TestCluster {
         self.data_dir(name).join("generations")
     }
 
+    pub async fn give_up_groups(&self, name: &str) {
+        self.nodes[name].body.give_up_groups().await;
+    }
+
     pub fn components(&self, name: &str) -> &Arc<NodeComponents> {
         self.nodes[name].body.components()
     }

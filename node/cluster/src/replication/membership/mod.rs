@@ -87,7 +87,7 @@ impl MembershipKeeper {
     async fn take_step(&self, group: &RaftGroup) {
         let view = self.control.view();
         if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
-            group.hand_over(|heir| !view.should_rest(heir)).await;
+            group.hand_over(&self.statuses, |heir| !view.should_rest(heir)).await;
         }
         let (membership, caught_up) = (current_membership(group), caught_up_members(group));
         let is_spread = group.id().pinned_to().is_some()
@@ -124,7 +124,7 @@ impl MembershipKeeper {
                 && self.clock.is_peer_right(heir)
                 && !view.should_rest(heir)
         };
-        group.hand_over(is_fit).await;
+        group.hand_over(&self.statuses, is_fit).await;
     }
 
     /// With a `plan`, only the holders are members. Without one, all nodes are that may hold the group.
