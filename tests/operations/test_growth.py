@@ -69,6 +69,8 @@ class GrowingDomain(unittest.TestCase):
         words = ["--region", region, "--role", "router", "--location", "EU-DE"]
         self.lines[host] = self.operate("invite", *words).strip()
         self.net.join(host, self.lines[host])
+        # A list would prove nothing. A router answers it before it has a lease.
+        eventually(lambda: call(f"http://{host}:9080/readyz")[0] == 200)
         return f"http://{host}:8080"
 
     def list_groups(self, code=0):
@@ -199,7 +201,6 @@ class GrowingDomain(unittest.TestCase):
             self.add_node(number)
         self.add_router()
         three = self.wait_until_spread(3, group_count=group_count)
-        eventually(lambda: call(f"{EDGE}/v1/recommendations", "POST", {})[0] == 200)
         self.import_people()
         # The items come last. Otherwise the blends would be learned from some part of the import.
         put_items(EDGE, self.login.mint("shop", "items:write"))
@@ -216,8 +217,6 @@ class Growth(GrowingDomain):
         three = self.start_three_nodes()
         tokens = [self.login.mint(f"p{person}") for person in range(100)]
         edges = [EDGE, *(self.add_router(region, region) for region in REGIONS[1:])]
-        for edge in edges:
-            eventually(partial(require, f"{edge}/v1/recommendations", "POST", {}, tokens[0]))
         work_of_three = self.measure_work(three, tokens, edges)
         rows_of_three = self.measure_rows(three)
         quiet = self.login.mint(f"p{PEOPLE - 1}")

@@ -42,7 +42,9 @@ class Upgrade(unittest.TestCase):
         for name in self.files:
             self.start(name, RELEASED)
         self.wait_until_ready()
-        self.is_before_0_3 = max(self.log_versions()) < RELEASE_0_3
+        # Release 0.1 has no operators, so its nodes tell no status.
+        is_0_1 = subprocess.run([RELEASED, "help", "cluster"], capture_output=True).returncode != 0
+        self.is_before_0_3 = is_0_1 or max(self.log_versions()) < RELEASE_0_3
 
     def config(self, name):
         return tomllib.loads(self.files[name].read_text())
@@ -106,8 +108,9 @@ class Upgrade(unittest.TestCase):
         return subprocess.run(command, capture_output=True, text=True)
 
     def log_versions(self):
-        groups = json.loads(self.operate("eu", "status", "--json").stdout)["groups"]
-        return {group["log_version"] for group in groups}
+        done = self.operate("eu", "status", "--json")
+        self.assertTrue(done.stdout, done.stderr)
+        return {group["log_version"] for group in json.loads(done.stdout)["groups"]}
 
     def check_replicas(self):
         """Replicas at one position have the same rows."""
