@@ -24,16 +24,13 @@ CLIENTS = 48
 
 
 def post_patiently(url, body, token):
-    """That many clients may fill the machine. The router then sheds some, and they ask again.
-
-    Events may go into the buffer instead.
-    """
+    """That many clients may fill the machine. The router then sheds some, and they ask again."""
     for _ in range(100):
         status, text = call(url, "POST", body, token)
         if status != 429:
             break
         time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
-    assert status in (200, 202), f"{url}: {status} {text}"
+    assert status == 200, f"{url}: {status} {text}"
     return json.loads(text)
 
 
