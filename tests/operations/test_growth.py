@@ -24,12 +24,16 @@ CLIENTS = 48
 
 
 def post_patiently(url, body, token):
-    """That many clients may fill the machine. The router then sheds some, and they ask again."""
+    """That many clients may fill the machine. The router then sheds some, and they ask again.
+
+    They also repeat an event that was buffered because its group was too slow.
+    """
     for _ in range(100):
         status, text = call(url, "POST", body, token)
-        if status != 429:
+        if status == 429:
+            time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
+        elif status != 202:
             break
-        time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
     assert status == 200, f"{url}: {status} {text}"
     return json.loads(text)
 
@@ -126,16 +130,24 @@ class GrowingDomain(unittest.TestCase):
             stat = Path(f"/proc/{self.net.processes[node].child.pid}/stat").read_text()
             return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13]))
 
+        prefix = f"w{len(nodes)}-"
+        ids = [f"{prefix}{number}" for number in range(3000)]
+
         def act(number):
             token, edge = tokens[number % len(tokens)], edges[number % len(edges)]
-            body = {"events": [{"id": f"w{len(nodes)}-{number}", "kind": "view", "item": "i1"}]}
+            body = {"events": [{"id": ids[number], "kind": "view", "item": "i1"}]}
             post_patiently(f"{edge}/v1/events", body, token)
             post_patiently(f"{edge}/v1/recommendations", {"limit": 5}, token)
 
         before = [read_ticks(node) for node in nodes]
         with ThreadPoolExecutor(CLIENTS) as clients:
-            list(clients.map(act, range(3000)))
-        return max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
+            list(clients.map(act, range(len(ids))))
+        work = max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
+        for at, token in enumerate(tokens):
+            events = require(f"{EDGE}/v1/me/export", token=token)["events"]
+            stored = [event["id"] for event in events if event["id"].startswith(prefix)]
+            self.assertCountEqual(stored, ids[at :: len(tokens)], "each event is stored once")
+        return work
 
     def list_items(self, token):
         """Returns the score of every item. Their order would hide small changes, and show ties."""
