@@ -6,6 +6,7 @@ use std::process::{Command, ExitCode};
 
 use bailiwick_raft::mutant::MUTANT_ENV_VAR;
 use clap::builder::PossibleValuesParser;
+use rayon::prelude::*;
 
 use super::run::{self, SimOutcome};
 use super::scenario::Scenario;
@@ -114,14 +115,19 @@ pub fn run_in_child(
     })
 }
 
-/// Runs the seeds. A seed that can't run counts as a violation.
+/// Runs the seeds, one on each core. A seed that can't run counts as a violation.
 ///
 /// # Errors
 /// None today, because the report contains the seeds that can't run.
 pub fn run(args: &SimArgs) -> Result<Vec<ScenarioReport>, ChaosError> {
+    let runs = args.list_runs();
+    let run_one = |(at, &(scenario, seed))| {
+        let trace = args.trace.as_ref().filter(|_| at + 1 == runs.len());
+        (scenario, seed, run_in_child(scenario, seed, trace, None))
+    };
+    let outcomes: Vec<_> = runs.par_iter().enumerate().with_max_len(1).map(run_one).collect();
     let mut sums: Vec<ScenarioSummary> = Vec::new();
-    for (scenario, seed) in args.list_runs() {
-        let outcome = run_in_child(scenario, seed, args.trace.as_ref(), None);
+    for (scenario, seed, outcome) in outcomes {
         let at = sums.iter().position(|sum| sum.scenario == scenario);
         let at = at.unwrap_or_else(|| {
             sums.push(ScenarioSummary::new(scenario, seed));
