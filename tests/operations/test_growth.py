@@ -24,16 +24,12 @@ CLIENTS = 48
 
 
 def post_patiently(url, body, token):
-    """That many clients may fill the machine. The router then sheds some, and they ask again.
-
-    They also repeat an event that was buffered because its group was too slow.
-    """
+    """That many clients may fill the machine. The router then sheds some, and they ask again."""
     for _ in range(100):
         status, text = call(url, "POST", body, token)
-        if status == 429:
-            time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
-        elif status != 202:
+        if status != 429:
             break
+        time.sleep(json.loads(text)["error"]["retry_after_ms"] / 1000)
     assert status == 200, f"{url}: {status} {text}"
     return json.loads(text)
 
