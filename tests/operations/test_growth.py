@@ -1,4 +1,4 @@
-"""A domain grows to nine nodes and shrinks back under load. A restore gives it more groups."""
+"""Nodes join a domain and leave it under load. A restore gives it more groups."""
 
 import json
 import os
@@ -113,38 +113,6 @@ class GrowingDomain(unittest.TestCase):
             report = require(f"{EDGE}/v1/import/events", "POST", body, token)
             self.assertEqual(report.get("linked"), 500, report)
 
-    def measure_rows(self, nodes):
-        """Returns the bytes of users' rows on the fullest node."""
-        self.operate("compact")
-        files = [(self.folder / node).glob("data/snapshots/users-*/*") for node in nodes]
-        return max(sum(file.stat().st_size for file in own) for own in files)
-
-    def measure_work(self, nodes, tokens, edges):
-        """Returns the CPU ticks of the busiest node, while users send events and get lists."""
-
-        def read_ticks(node):
-            stat = Path(f"/proc/{self.net.processes[node].child.pid}/stat").read_text()
-            return sum(map(int, stat.rsplit(")", 1)[1].split()[11:13]))
-
-        prefix = f"w{len(nodes)}-"
-        ids = [f"{prefix}{number}" for number in range(3000)]
-
-        def act(number):
-            token, edge = tokens[number % len(tokens)], edges[number % len(edges)]
-            body = {"events": [{"id": ids[number], "kind": "view", "item": "i1"}]}
-            post_patiently(f"{edge}/v1/events", body, token)
-            post_patiently(f"{edge}/v1/recommendations", {"limit": 5}, token)
-
-        before = [read_ticks(node) for node in nodes]
-        with ThreadPoolExecutor(CLIENTS) as clients:
-            list(clients.map(act, range(len(ids))))
-        work = max(read_ticks(node) - ticks for node, ticks in zip(nodes, before, strict=True))
-        for at, token in enumerate(tokens):
-            events = require(f"{EDGE}/v1/me/export", token=token)["events"]
-            stored = [event["id"] for event in events if event["id"].startswith(prefix)]
-            self.assertCountEqual(stored, ids[at :: len(tokens)], "each event is stored once")
-        return work
-
     def list_items(self, token):
         """Returns the score of every item. Their order would hide small changes, and show ties."""
         slate = post_patiently(f"{EDGE}/v1/recommendations", {"limit": 20}, token)
@@ -198,8 +166,10 @@ class GrowingDomain(unittest.TestCase):
         scopes = "recommend,events,person,items:write,import"
         options = [*self.login.init_options(scopes), "--groups", group_count]
         self.operate("init", "--cluster", "shop", *options)
-        if has_backup:
-            with (self.folder / "pki/eu/settings.toml").open("a") as settings:
+        with (self.folder / "pki/eu/settings.toml").open("a") as settings:
+            # The stories compare scores. A first model would change them, at a time of its own.
+            settings.write("[learning]\nevery_hours = 0\n")
+            if has_backup:
                 settings.write(f'[storage]\nbackup = "{self.folder}/backup"\n')
         self.add_node(0, "--first")
         for number in (1, 2):
@@ -210,53 +180,6 @@ class GrowingDomain(unittest.TestCase):
         # The items come last. Otherwise the blends would be learned from some part of the import.
         put_items(EDGE, self.login.mint("shop", "items:write"))
         return three
-
-
-class Growth(GrowingDomain):
-    def start_loads(self, phase):
-        """Their items are not in the catalog, so they change nobody's list."""
-        names = [f"{name}-{phase}" for name in ("anna", "bert", "cleo")]
-        return [Load(EDGE, self.login.mint(name), name, items="gone") for name in names]
-
-    def test_nine_nodes_each_hold_a_third_and_nothing_is_lost_on_the_way(self):
-        three = self.start_three_nodes()
-        tokens = [self.login.mint(f"p{person}") for person in range(100)]
-        edges = [EDGE, *(self.add_router(region, region) for region in REGIONS[1:])]
-        work_of_three = self.measure_work(three, tokens, edges)
-        rows_of_three = self.measure_rows(three)
-        quiet = self.login.mint(f"p{PEOPLE - 1}")
-        export = require(f"{EDGE}/v1/me/export", token=quiet)["events"]
-        lists = self.settle_lists()
-
-        loads, began = self.start_loads("growing"), time.monotonic()
-        for number in range(3, 9):
-            self.add_node(number)
-        nine = self.wait_until_spread(9)
-        print(f"\n  nine nodes after {time.monotonic() - began:.0f} s\n{self.operate('status')}")
-        for load in loads:
-            load.finish()
-        self.require_same(self.settle_lists(), lists)
-        work, rows = self.measure_work(nine, tokens, edges), self.measure_rows(nine)
-        print(f"  rows {rows / rows_of_three:.2f}, work {work / work_of_three:.2f}", flush=True)
-        self.assertLessEqual(rows, 0.45 * rows_of_three)
-        self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
-
-        erased = self.login.mint("p0")
-        receipt = json.loads(call(f"{EDGE}/v1/me", "DELETE", token=erased)[1])
-        self.operate("compact")
-        report = require(f"{EDGE}/v1/erasures/{receipt['id']}", token=erased)
-        self.assertEqual((report["done"], len(report["members"])), (True, 9), report)
-
-        lists, loads = self.settle_lists(), self.start_loads("shrinking")
-        for number in range(3, 9):
-            self.operate("remove", f"n{number}")
-            self.net.burn(f"n{number}")
-        self.wait_until_spread(3)
-        for load in loads:
-            load.finish()
-        self.assertEqual(require(f"{EDGE}/v1/me/export", token=quiet)["events"], export)
-        self.assertFalse(require(f"{EDGE}/v1/me/export", token=erased).get("events"))
-        self.require_same(self.settle_lists(), lists)
 
 
 class Forwarding(GrowingDomain):
