@@ -77,6 +77,14 @@ pub enum CallError {
         /// Bytes allowed.
         max: usize,
     },
+    /// The peer has acted on the call, but its reply is not the message that the method has.
+    #[error("the reply of {peer} can't be read: {source}")]
+    MalformedReply {
+        /// The peer.
+        peer: NodeId,
+        /// The fault.
+        source: prost::DecodeError,
+    },
     /// The peer replied with a failure.
     #[error("{peer} answered {failure}")]
     PeerFailure {
@@ -94,6 +102,7 @@ impl CallError {
         match self {
             Self::Connect(error) => error.kind(),
             Self::Uncertain { .. } => ErrorKind::Uncertain,
+            Self::MalformedReply { .. } => ErrorKind::Broken,
             Self::Placement(_) | Self::Pin(_) => ErrorKind::Refused,
             Self::TooLarge { .. } => ErrorKind::Invalid,
             Self::PeerFailure { failure, .. } => failure.kind,
@@ -103,7 +112,10 @@ impl CallError {
     /// Returns whether it is proved that the peer did not act on the call.
     #[must_use]
     pub fn is_unsent(&self) -> bool {
-        !matches!(self, Self::Uncertain { .. } | Self::PeerFailure { .. })
+        !matches!(
+            self,
+            Self::Uncertain { .. } | Self::MalformedReply { .. } | Self::PeerFailure { .. }
+        )
     }
 
     pub(crate) fn peer_unreachable(peer: &NodeId, disconnect: &Disconnect) -> Self {

@@ -13,7 +13,7 @@ use bailiwick_net::quic::{QuicConfig, QuicTransport};
 use bailiwick_net::tls::PeerVerifier;
 use bailiwick_net::transport::{Frame, FrameKind, Transport};
 use bailiwick_net::{
-    AnySender, ExpectedPeer, FrameReceiver, Mesh, MeshConfig, RpcHandler, RpcReply, RpcTarget,
+    AnySender, ExpectedPeer, FrameReceiver, Mesh, MeshConfig, RpcHandler, RpcPayload, RpcTarget,
     TlsCredentials, TrustBundle, VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
@@ -41,7 +41,7 @@ impl RpcHandler for CountingHandler {
         _: &'a VerifiedPeer,
         _: RpcTarget,
         _: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>> {
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>> {
         self.count_call();
         Box::pin(async { Err(Failure::new(ErrorKind::Unavailable, "nobody is here")) })
     }

@@ -13,11 +13,11 @@ use bytes::Bytes;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::handler::{RpcHandler, RpcReply};
+use super::handler::{RpcHandler, RpcPayload};
 use super::stream::{AnySender, FrameReceiver, PeerContext};
 use super::wire::{self, StreamHeader, StreamPurpose};
 use crate::metrics::CallDirection;
-use crate::rpc::RpcTarget;
+use crate::rpc::{RpcReach, RpcTarget};
 use crate::transport::{
     BidiStream, Disconnect, Frame, FrameKind, FrameSink, FrameSource, PeerConnection,
 };
@@ -90,6 +90,10 @@ impl StreamDispatcher {
     fn authorize(&self, header: &StreamHeader, context: &PeerContext) -> Result<(), Failure> {
         if self.draining.is_cancelled() {
             return Err(Failure::new(ErrorKind::Unavailable, "this node is stopping"));
+        }
+        if header.target.method.reach() == RpcReach::OwnDomain && !context.peer.is_domestic() {
+            let words = format!("only a node of this domain may call {}", header.target);
+            return Err(Failure::new(ErrorKind::Refused, words));
         }
         context.peer.check_group_placement(&header.target).map_err(|refusal| {
             context.activity.metrics.placements_refused.inc();
@@ -183,13 +187,13 @@ async fn read_call_body(
 
 /// Returns the bytes of a reply, if they may go to the peer. So a handler need not know the peer's domain.
 fn clear_reply(
-    reply: RpcReply,
+    reply: RpcPayload,
     target: &RpcTarget,
     context: &PeerContext,
 ) -> Result<Bytes, Failure> {
     let bytes = match reply {
-        RpcReply::Exported(exported) => exported.into_bytes(),
-        RpcReply::Pinned(pinned) => match context.clear_pinned(&pinned) {
+        RpcPayload::Exported(exported) => exported.into_bytes(),
+        RpcPayload::Pinned(pinned) => match context.clear_pinned(&pinned) {
             Ok(cleared) => cleared.value().clone(),
             Err(refusal) => {
                 tracing::warn!(%refusal, method = %target, "a pinned reply may not go to the peer");

@@ -1,5 +1,6 @@
 //! The handler interface: a process implements [`RpcHandler`] to serve the calls and streams of its peers.
 
+use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
@@ -40,20 +41,25 @@ impl ExportedBytes {
     }
 }
 
-/// The reply to a call.
+/// An encoded request or reply. Its variant says which peers may get it.
 #[derive(Debug)]
-pub enum RpcReply {
-    /// A reply that may go to any peer.
+pub enum RpcPayload {
+    /// A message that may go to any peer.
     Exported(ExportedBytes),
-    /// A reply that may go only to a peer in its home domain. Any other caller gets a refusal instead.
+    /// A message that may go only to a peer in its home domain. For any other peer the call fails.
     Pinned(Pinned<Bytes>),
 }
 
-impl RpcReply {
-    /// Creates a reply that may go to any peer.
+impl RpcPayload {
+    /// Encodes a message that may go to any peer.
     #[must_use]
     pub fn exported<M: Exportable>(message: &M) -> Self {
         Self::Exported(ExportedBytes::from_message(message))
+    }
+
+    /// Encodes a message that stays in the domain `home`.
+    pub(crate) fn pinned(home: &DomainId, message: &impl prost::Message) -> Self {
+        Self::Pinned(Pinned::new(home.clone(), message.encode_to_vec().into()))
     }
 }
 
@@ -69,7 +75,7 @@ pub trait RpcHandler: Send + Sync + 'static {
         from: &'a VerifiedPeer,
         target: RpcTarget,
         body: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>>;
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>>;
 
     /// Serves one long-lived stream until either side ends it.
     fn handle_stream<'a>(

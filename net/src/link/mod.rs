@@ -27,6 +27,7 @@ use crate::metrics::CallDirection;
 use crate::resolve::dial_any;
 use crate::rpc::RpcTarget;
 use crate::transport::{BidiStream, Disconnect, Frame, FrameKind, PeerConnection, Transport};
+use handler::RpcPayload;
 use peer::{Domestic, Foreign, VerifiedPeer};
 use stream::{FrameReceiver, FrameSender, PeerContext};
 use wire::{StreamHeader, StreamPurpose};
@@ -168,6 +169,21 @@ impl AnyLink {
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
         self.core().call(target, message.to_frame(), timeout).await
+    }
+
+    /// Sends an encoded message, if it may go to this peer.
+    pub(crate) async fn call_encoded(
+        &self,
+        target: RpcTarget,
+        payload: RpcPayload,
+        timeout: Duration,
+    ) -> Result<Bytes, CallError> {
+        let core = self.core();
+        let body = match payload {
+            RpcPayload::Exported(exported) => exported.into_bytes(),
+            RpcPayload::Pinned(pinned) => core.context.clear_pinned(&pinned)?.value().clone(),
+        };
+        core.call(target, body, timeout).await
     }
 
     /// Returns why the connection ended, or `None` while it is open.

@@ -1,6 +1,7 @@
 //! The mesh: the connections of one process to its peers. It dials a peer on first use, keeps the connection, and
 //! closes all of them in order at shutdown.
 
+mod call;
 pub mod peer_directory;
 
 use std::collections::BTreeMap;

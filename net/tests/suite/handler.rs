@@ -6,7 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_net::{
-    AnySender, FrameReceiver, ProcessIdentity, RpcHandler, RpcMethod, RpcReply, RpcTarget,
+    AnySender, FrameReceiver, ProcessIdentity, RpcHandler, RpcMethod, RpcPayload, RpcTarget,
     VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
@@ -85,13 +85,13 @@ impl RpcHandler for Echo {
         _from: &'a VerifiedPeer,
         target: RpcTarget,
         body: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>> {
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>> {
         Box::pin(async move {
             self.note(&target).await;
             match target.method {
-                PINNED => Ok(RpcReply::Pinned(Pinned::new(self.domain.clone(), body))),
+                PINNED => Ok(RpcPayload::Pinned(Pinned::new(self.domain.clone(), body))),
                 FAIL => Err(failure()),
-                _ => Ok(RpcReply::exported(&frame(body))),
+                _ => Ok(RpcPayload::exported(&frame(body))),
             }
         })
     }

@@ -48,6 +48,8 @@ suite! {
     a_pinned_group_is_not_sent_abroad,
     a_foreigner_that_sends_for_a_pinned_group_is_refused_unread,
     a_pinned_answer_stays_at_home,
+    a_call_of_one_domain_neither_leaves_it_nor_enters_it,
+    a_failed_call_of_the_table_tells_its_cause,
     a_pinned_value_goes_only_where_it_was_cleared_for,
     too_many_calls_are_shed,
     a_shutdown_lets_a_call_end_and_takes_no_new_one,

@@ -8,8 +8,9 @@ use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
 use bailiwick_net::transport::{Disconnect, Frame, FrameKind};
 use bailiwick_net::{
     AnyLink, CallError, ConnectError, Domestic, ExpectedPeer, Foreign, FrameReceiver, FrameSender,
-    MeshConfig, PeerLink, RpcTarget, StreamError,
+    MeshConfig, PeerLink, RpcMethod, RpcTarget, StreamError, rpc,
 };
+use bailiwick_proto::peer::{ErasureRequest, LedgerHead, ReceiptRequest};
 use bytes::Bytes;
 use tokio::time::timeout;
 
@@ -330,6 +331,45 @@ pub async fn a_pinned_answer_stays_at_home(world: impl World) {
     let (tx, rx) = foreign(&abroad).open_stream(control(PINNED)).await.unwrap();
     assert_eq!(one(tx, rx).await.unwrap_err().kind(), ErrorKind::Refused);
     assert_eq!(eu.metric("net_pins_refused_total"), 2);
+}
+
+pub async fn a_call_of_one_domain_neither_leaves_it_nor_enters_it(world: impl World) {
+    let eu = join(&world, "eu", "eu-1").await;
+    let neighbour = join(&world, "eu", "eu-2").await;
+    let us = join(&world, "us", "us-1").await;
+    let abroad = us.link(&eu).await;
+    let request = ErasureRequest::default();
+    let unsent = us.mesh.call::<rpc::ErasureStatus>(&name("eu-1"), &request, LONG).await;
+    assert!(matches!(unsent, Err(CallError::Pin(_))), "{unsent:?}");
+
+    let target = RpcTarget::without_group(RpcMethod::ErasureStatus);
+    let refused = abroad.call(target, &frame(""), LONG).await.unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::Refused, "{refused}");
+    let target = RpcTarget::without_group(RpcMethod::DomainLists);
+    let (_tx, mut rx) = foreign(&abroad).open_bulk_stream(target).await.unwrap();
+    assert_eq!(rx.recv().await.unwrap_err().kind(), ErrorKind::Refused);
+    assert_eq!(eu.echo.seen(), 0);
+
+    neighbour.link(&eu).await;
+    neighbour.mesh.call::<rpc::ErasureStatus>(&name("eu-1"), &request, LONG).await.unwrap();
+    assert_eq!(eu.echo.seen(), 1);
+}
+
+pub async fn a_failed_call_of_the_table_tells_its_cause(world: impl World) {
+    let eu = join(&world, "eu", "eu-1").await;
+    let us = join(&world, "us", "us-1").await;
+    us.link(&eu).await;
+    let head = LedgerHead { position: 7, digest: vec![1] };
+    let echoed = us.mesh.call::<rpc::LedgerHead>(&name("eu-1"), &head, LONG).await;
+    assert_eq!(echoed.unwrap(), head);
+
+    let unknown = us.mesh.call::<rpc::LedgerHead>(&name("eu-9"), &head, LONG).await.unwrap_err();
+    assert_eq!(unknown, ConnectError::UnknownPeer { peer: name("eu-9") }.into());
+    // The echo of this request has a number where the answer has a text.
+    let request = ReceiptRequest { format: 1, token: String::new() };
+    let unread =
+        us.mesh.call::<rpc::ConsentReceipt>(&name("eu-1"), &request, LONG).await.unwrap_err();
+    assert!(matches!(unread, CallError::MalformedReply { .. }) && !unread.is_unsent(), "{unread}");
 }
 
 async fn one<S>(

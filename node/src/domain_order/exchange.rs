@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_net::{RpcMethod, RpcTarget};
+use bailiwick_net::{RpcMethod, RpcTarget, rpc};
 use bailiwick_node_cluster::authority::brings_no_false_key;
 use bailiwick_node_cluster::control::ControlView;
 use bailiwick_proto::export::Exportable;
@@ -81,19 +81,6 @@ impl DomainOrder {
         self.has_started_within(START_WAIT_MAX) && self.control.view().nodes.keys().any(is_awaited)
     }
 
-    async fn call_node<A: Message + Default>(
-        &self,
-        node: &NodeId,
-        (method, message): (RpcMethod, &impl Exportable),
-        within: Duration,
-    ) -> Option<A> {
-        let call = async {
-            let link = self.mesh.get_or_dial(node).await.ok()?;
-            link.call(RpcTarget::without_group(method), message, within).await.ok()
-        };
-        A::decode(timeout(within, call).await.ok()??).ok()
-    }
-
     /// Chooses a node of a domain, if possible one with a link. The choice changes each second, so a silent node blocks nothing.
     fn choose_node(&self, domain: &DomainId) -> Option<NodeId> {
         let view = self.control.view();
@@ -116,8 +103,9 @@ impl DomainOrder {
         let node = source.cloned().or_else(|| self.choose_node(domain))?;
         let (began, asked_at) = (Instant::now(), self.leases.now());
         let request = DomainLawRequest { position: self.control.view().shared_ledger.position() };
+        let call = self.mesh.call::<rpc::DomainLaw>(&node, &request, ORDER_TIMEOUT);
         let DomainLaw { statements, position_min, cluster_secrets } =
-            self.call_node(&node, (RpcMethod::DomainLaw, &request), ORDER_TIMEOUT).await?;
+            timeout(ORDER_TIMEOUT, call).await.ok()?.ok()?;
         let bundle = self.machine.trust.current();
         let is_ordered = |statement| {
             read_content(domain, statement).is_some_and(|it| is_own_matter(&it))
@@ -165,13 +153,12 @@ impl DomainOrder {
 
     /// Asks a node to heed a statement of this domain. Returns whether it does.
     pub(crate) async fn send_notice(&self, node: &NodeId, signature: &[u8]) -> bool {
+        if *node == self.node {
+            return true;
+        }
         let notice = StatementNotice { signature: signature.to_vec() };
-        *node == self.node
-            || self
-                .call_node(node, (RpcMethod::StatementNotice, &notice), NOTICE_TIMEOUT)
-                .await
-                .as_ref()
-                == Some(&notice)
+        let call = self.mesh.call::<rpc::StatementNotice>(node, &notice, NOTICE_TIMEOUT);
+        matches!(timeout(NOTICE_TIMEOUT, call).await, Ok(Ok(confirmed)) if confirmed == notice)
     }
 
     /// Confirms a statement of a peer's domain. Unless `control` has it, the law is fetched again: only that outdates

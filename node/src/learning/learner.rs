@@ -8,7 +8,7 @@ use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_net::{Mesh, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_net::{Mesh, RpcMethod, RpcPayload, RpcTarget, VerifiedPeer, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_cluster::replication::RaftGroups;
@@ -191,28 +191,12 @@ impl FederatedLearning {
         group.ok_or_else(|| Failure::new(ErrorKind::Broken, "no control group runs here"))
     }
 
-    /// Answers a peer's call to a method of federated learning. `None` for other methods.
-    pub async fn handle_peer_call(
-        self: &Arc<Self>,
-        from: &VerifiedPeer,
-        method: RpcMethod,
-        body: &Bytes,
-    ) -> Option<Result<RpcReply, Failure>> {
-        match method {
-            RpcMethod::LearningKey => Some(self.answer_key_request(from, body.clone())),
-            RpcMethod::ModelOffer => Some(self.fetch_offered_model(from, body.clone()).await),
-            RpcMethod::CheckpointOffer => {
-                Some(self.fetch_offered_checkpoint(from, body.clone()).await)
-            }
-            RpcMethod::ServedModel => Some(Ok(RpcReply::exported(&self.report_serving()))),
-            _ => None,
-        }
-    }
-
     /// Returns the key made for the caller's domain, as its certificate names it. No caller gets another key.
-    fn answer_key_request(&self, from: &VerifiedPeer, body: Bytes) -> Result<RpcReply, Failure> {
-        let request = LearnKeyRequest::decode(body);
-        let request = request.map_err(Failure::invalid)?;
+    pub(crate) fn answer_key_request(
+        &self,
+        from: &VerifiedPeer,
+        request: LearnKeyRequest,
+    ) -> Result<LearnKey, Failure> {
         let offered = self.key_offers.0.lock();
         let session: Option<SessionId> = request.session.try_into().ok();
         let keys = session.and_then(|session| offered.get(&session));
@@ -220,7 +204,7 @@ impl FederatedLearning {
         let public = public.ok_or_else(|| {
             Failure::new(ErrorKind::NotFound, "no key was made for this domain in that session")
         })?;
-        Ok(RpcReply::exported(&LearnKey { public }))
+        Ok(LearnKey { public })
     }
 
     /// Fetches the key that a participant made for this domain, directly from that participant. So the coordinator
@@ -231,20 +215,15 @@ impl FederatedLearning {
         domain: &DomainId,
         node: &NodeId,
     ) -> Result<Vec<u8>, Failure> {
-        let link = self.mesh.get_or_dial(node).await?;
-        if link.peer().domain() != domain {
+        if node.domain != *domain {
             let words = format!("{node} does not stand in {domain}");
             return Err(Failure::new(ErrorKind::Refused, words));
         }
         let request = LearnKeyRequest { format: FORMAT, session: session.to_vec() };
-        let answer = link
-            .call(RpcTarget::without_group(RpcMethod::LearningKey), &request, CALL_TIMEOUT)
-            .await?;
-        let key = LearnKey::decode(answer);
-        Ok(key.map_err(Failure::invalid)?.public)
+        Ok(self.mesh.call::<rpc::LearningKey>(node, &request, CALL_TIMEOUT).await?.public)
     }
 
-    fn report_serving(&self) -> Serving {
+    pub(crate) fn report_serving(&self) -> Serving {
         let (sha256, lists) = (self.models.served_hash(), self.lists_stamp().unwrap_or_default());
         Serving {
             sha256: sha256.unwrap_or_default(),
@@ -258,9 +237,7 @@ impl FederatedLearning {
         if *node == self.node {
             return Some(self.report_serving());
         }
-        let link = self.mesh.get_or_dial(node).await.ok()?;
         let request = ServingRequest { format: FORMAT };
-        let target = RpcTarget::without_group(RpcMethod::ServedModel);
-        Serving::decode(link.call(target, &request, Duration::from_millis(500)).await.ok()?).ok()
+        self.mesh.call::<rpc::ServedModel>(node, &request, Duration::from_millis(500)).await.ok()
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, RpcTarget, VerifiedPeer};
+use bailiwick_net::{
+    AnySender, FrameReceiver, RpcMethod, RpcPayload, RpcTarget, VerifiedPeer, rpc,
+};
 use bailiwick_node_cluster::control::list_manifests;
 use bailiwick_node_ranking::models::store::model_blob_id;
 use bailiwick_proto::failure::Failure;
@@ -50,12 +52,11 @@ impl FederatedLearning {
     }
 
     /// Fetches the finished model that a run's coordinator offers.
-    pub(in crate::learning) async fn fetch_offered_model(
+    pub(crate) async fn fetch_offered_model(
         self: &Arc<Self>,
         from: &VerifiedPeer,
-        body: Bytes,
-    ) -> Result<RpcReply, Failure> {
-        let offer = ModelOffer::decode(body).map_err(Failure::invalid)?;
+        offer: ModelOffer,
+    ) -> Result<Serving, Failure> {
         let run = self.require_coordinator(from, &offer.run).await?;
         let ModelOffer { sha256, length, .. } = offer;
         self.models.expect_file(&run.run, &sha256);
@@ -71,7 +72,7 @@ impl FederatedLearning {
             )
             .await?;
         self.run_blocking(move |learning| learning.check_model_file(&manifest)).await?;
-        Ok(RpcReply::exported(&Serving { sha256: content.sha256.to_vec(), ..Serving::default() }))
+        Ok(Serving { sha256: content.sha256.to_vec(), ..Serving::default() })
     }
 
     /// Has the circle's other nodes fetch a finished model.
@@ -93,9 +94,7 @@ impl FederatedLearning {
         let peers =
             view.nodes.keys().filter(|name| **name != self.node && circle.contains(&name.domain));
         let offers = peers.filter(|name| self.mesh.is_connected(name)).map(|name| async {
-            let link = self.mesh.get_or_dial(name).await.map_err(Failure::unavailable)?;
-            let target = RpcTarget::without_group(RpcMethod::ModelOffer);
-            let taken = link.call(target, &offer, OFFER_TIMEOUT).await;
+            let taken = self.mesh.call::<rpc::ModelOffer>(name, &offer, OFFER_TIMEOUT).await;
             taken.map(drop).map_err(Failure::unavailable)
         });
         let taken: Vec<Result<(), Failure>> = join_all(offers).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, PeerCall, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
@@ -87,81 +87,66 @@ impl PeerCallHandler {
         from: &VerifiedPeer,
         method: RpcMethod,
         body: Bytes,
-    ) -> Result<RpcReply, Failure> {
-        match method {
-            RpcMethod::ConsentReceipt => {
-                let request: ReceiptRequest = decode_call(body)?;
-                let receipt = self.users.receipt_for_token(&request.token).await?;
-                Ok(RpcReply::exported(&ReceiptAnswer { receipt }))
-            }
-            RpcMethod::SliceNotice => {
-                let notice: SliceNotice = decode_call(body)?;
+    ) -> Result<RpcPayload, Failure> {
+        let Self { users, erasures, cluster, audit, law, learning, .. } = self;
+        /// Decodes each call's request and encodes its reply, as its row in the table says.
+        macro_rules! answer_calls {
+            ($($call:ident($request:pat) => $reply:expr,)+) => {
+                match method {
+                    $(RpcMethod::$call => {
+                        let $request: <rpc::$call as PeerCall>::Request = decode_call(body)?;
+                        let reply = $reply;
+                        Ok(rpc::$call::encode_reply(&reply, cluster.context.domain()))
+                    })+
+                    other => Err(unknown_method_failure("method", other)),
+                }
+            };
+        }
+        answer_calls! {
+            ConsentReceipt(request) => {
+                ReceiptAnswer { receipt: users.receipt_for_token(&request.token).await? }
+            },
+            SliceNotice(notice) => {
                 // The domain is the one in the sender's certificate, not one that it names.
-                self.users.record_visitor_slice(&notice.token, from.domain()).await?;
-                Ok(RpcReply::exported(&SliceNoticeAnswer {}))
-            }
-            RpcMethod::ErasureStatus => {
-                let request: ErasureRequest = decode_call(body)?;
-                Ok(RpcReply::exported(&self.erasures.local_erasure_status(&request)?))
-            }
-            RpcMethod::SliceErasure => {
-                let request: SliceErasureRequest = decode_call(body)?;
-                self.erasures.erase_slice(from, &request).await?;
-                Ok(RpcReply::exported(&SliceErasureAnswer {}))
-            }
-            RpcMethod::SliceFiles => {
-                Ok(RpcReply::exported(&self.erasures.check_slice_files(&decode_call(body)?).await?))
-            }
-            RpcMethod::LedgerHead => {
-                let wanted: LedgerHead = decode_call(body)?;
-                Ok(RpcReply::exported(&self.law.rollout.wait_for_position(wanted.position).await))
-            }
-            RpcMethod::DomainLaw => {
-                Ok(RpcReply::exported(&self.cluster.order.answer_law(&decode_call(body)?).await?))
-            }
-            RpcMethod::StatementNotice => {
-                let notice =
-                    self.cluster.order.answer_notice(&from.node_id(), decode_call(body)?).await?;
-                Ok(RpcReply::exported(&notice))
-            }
-            RpcMethod::DecisionReplay => {
-                let request: ReplayRequest = decode_call(body)?;
-                self.law.replay_for_peer(from, &request).await
-            }
-            RpcMethod::DecisionSearch => {
-                self.users.decisions.search_for_peer(from, decode_call(body)?).await
-            }
-            RpcMethod::DecisionFiles => {
-                self.users.decisions.send_files(from, decode_call(body)?).await
-            }
-            RpcMethod::ResidencySearch => {
-                self.audit.search_for_peer(from, decode_call(body)?).await
-            }
-            RpcMethod::UserHandover => self.users.hand_over(from, decode_call(body)?).await,
-            RpcMethod::UserHistory => self.users.send_history(from, decode_call(body)?).await,
-            RpcMethod::FormerHome => self.users.tell_former_home(from, decode_call(body)?).await,
-            RpcMethod::FormerErasure => {
-                self.users.erase_former_user(from, decode_call(body)?).await
-            }
-            RpcMethod::VisitorInstructions => {
-                self.users.events.receive_instructions(decode_call(body)?).await
-            }
-            RpcMethod::GroupRows => {
-                let node = (&self.cluster.groups, self.cluster.control.view().cluster_id);
-                answer_rows(node, from, decode_call(body)?).await
-            }
-            RpcMethod::ForwardedCall => {
-                let node = (&self.cluster.groups, self.cluster.control.view().cluster_id);
-                let (call, limits) = (decode_call(body)?, self.cluster.context.time_limits);
+                users.record_visitor_slice(&notice.token, from.domain()).await?;
+                SliceNoticeAnswer {}
+            },
+            SliceErasure(request) => {
+                erasures.erase_slice(from, &request).await?;
+                SliceErasureAnswer {}
+            },
+            SliceFiles(request) => erasures.check_slice_files(&request).await?,
+            ErasureStatus(request) => erasures.local_erasure_status(&request)?,
+            UserHandover(request) => users.hand_over(from, request).await?,
+            UserHistory(request) => users.send_history(from, request).await?,
+            FormerHome(request) => users.tell_former_home(from, request).await?,
+            FormerErasure(request) => users.erase_former_user(from, request).await?,
+            VisitorInstructions(notice) => users.events.receive_instructions(notice).await?,
+
+            LedgerHead(wanted) => law.rollout.wait_for_position(wanted.position).await,
+            DomainLaw(request) => cluster.order.answer_law(&request).await?,
+            StatementNotice(notice) => cluster.order.answer_notice(&from.node_id(), notice).await?,
+            DecisionReplay(request) => law.replay_own_log(&request).await?,
+            DecisionSearch(search) => users.decisions.search_own_log(search).await?,
+            DecisionFiles(request) => users.decisions.read_own_files(request).await?,
+            ResidencySearch(request) => audit.search_here(&request).await?,
+
+            NodeStatus(_) => cluster.local_status(),
+            GroupRows(request) => {
+                let cluster_id = cluster.control.view().cluster_id;
+                answer_rows(&cluster.groups, cluster_id, request).await?
+            },
+            ForwardedCall(call) => {
+                let cluster_id = cluster.control.view().cluster_id;
+                let age_max = cluster.context.time_limits.consent_age_max;
                 let answer = Box::pin(self.answer_user(&call));
-                answer_forwarded(node, (from, &call), limits.consent_age_max, answer).await
-            }
-            RpcMethod::NodeStatus => Ok(RpcReply::exported(&self.cluster.local_status())),
-            other => self
-                .learning
-                .handle_peer_call(from, other, &body)
-                .await
-                .unwrap_or_else(|| Err(unknown_method_failure("method", other))),
+                answer_forwarded(&cluster.groups, cluster_id, &call, age_max, answer).await?
+            },
+
+            LearningKey(request) => learning.answer_key_request(from, request)?,
+            ModelOffer(offer) => learning.fetch_offered_model(from, offer).await?,
+            CheckpointOffer(offer) => learning.fetch_offered_checkpoint(from, offer).await?,
+            ServedModel(_) => learning.report_serving(),
         }
     }
 }
@@ -172,7 +157,7 @@ impl PeerServices for PeerCallHandler {
         from: &'a VerifiedPeer,
         method: RpcMethod,
         body: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>> {
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>> {
         Box::pin(self.dispatch_peer_call(from, method, body))
     }
 
@@ -189,7 +174,7 @@ impl PeerServices for PeerCallHandler {
                 RpcMethod::CheckpointFile => self.learning.send_checkpoint(from, tx, rx).await,
                 RpcMethod::ModelFile => self.learning.send_model(from, tx, rx).await,
                 RpcMethod::ModelCard => self.learning.send_card(from, tx, rx).await,
-                RpcMethod::DomainLists => self.learning.send_lists(from, tx, rx).await,
+                RpcMethod::DomainLists => self.learning.send_lists(tx, rx).await,
                 RpcMethod::IndexFile => self.index_sync.send(tx, rx).await,
                 other => {
                     let _ = tx.fail(&unknown_method_failure("transfer method", other)).await;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_net::{Mesh, RpcMethod, RpcTarget};
+use bailiwick_net::{Mesh, PeerCall, RpcMethod, RpcTarget, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_proto::export::Exportable;
+use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ReceiptAnswer, ReceiptRequest, SliceErasureRequest, SliceNotice};
 use bytes::Bytes;
 use prost::Message as _;
@@ -40,14 +41,13 @@ impl RemoteDomainClient {
     /// Fetches a fresh consent receipt of the token's user; `None` if home does not answer.
     pub(super) async fn fetch_receipt(&self, home: &DomainId, token: &str) -> Option<String> {
         let request = ReceiptRequest { format: FORMAT, token: token.to_owned() };
-        let answer = self.call_domain(home, RpcMethod::ConsentReceipt, &request).await?;
-        ReceiptAnswer::decode(answer).ok().map(|answer| answer.receipt)
+        Some(self.call_domain::<rpc::ConsentReceipt>(home, &request).await.ok()?.receipt)
     }
 
     /// Reports to home that this domain holds a slice. Returns true once home has recorded it.
     pub(super) async fn report_visitor_slice(&self, home: &DomainId, token: &str) -> bool {
         let notice = SliceNotice { format: FORMAT, token: token.to_owned() };
-        self.call_domain(home, RpcMethod::SliceNotice, &notice).await.is_some()
+        self.call_domain::<rpc::SliceNotice>(home, &notice).await.is_ok()
     }
 
     /// Asks a domain to erase its slice of the token's user. Returns true once that is done.
@@ -56,17 +56,7 @@ impl RemoteDomainClient {
         domain: &DomainId,
         request: &SliceErasureRequest,
     ) -> bool {
-        self.call_domain(domain, RpcMethod::SliceErasure, request).await.is_some()
-    }
-
-    /// Calls a domain and decodes its answer.
-    pub(super) async fn ask_domain<A: prost::Message + Default>(
-        &self,
-        domain: &DomainId,
-        method: RpcMethod,
-        message: &impl Exportable,
-    ) -> Option<A> {
-        A::decode(self.call_domain(domain, method, message).await?).ok()
+        self.call_domain::<rpc::SliceErasure>(domain, request).await.is_ok()
     }
 
     /// Returns the domains that have nodes, except `own`.
@@ -79,23 +69,24 @@ impl RemoteDomainClient {
             .collect()
     }
 
-    /// Calls the nodes of a domain in turn until one answers.
-    async fn call_domain<M: Exportable>(
+    /// Calls the nodes of a domain in turn until one answers. The failure is that of the last one.
+    pub(super) async fn call_domain<C: PeerCall>(
         &self,
         domain: &DomainId,
-        method: RpcMethod,
-        message: &M,
-    ) -> Option<Bytes> {
+        request: &C::Request,
+    ) -> Result<C::Answer, Failure> {
+        let silent = || Failure::unavailable(format!("no node of {domain} answers in time"));
         let call_in_turn = async {
+            let mut last_error = None;
             for node in self.domain_nodes(domain) {
-                let answer = call_node(&self.mesh, &node, method, message, self.timeout).await;
-                if answer.is_some() {
-                    return answer;
+                match self.mesh.call::<C>(&node, request, self.timeout).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(error) => last_error = Some(error),
                 }
             }
-            None
+            Err(last_error.map_or_else(silent, Failure::from))
         };
-        tokio::time::timeout(self.timeout, call_in_turn).await.ok().flatten()
+        tokio::time::timeout(self.timeout, call_in_turn).await.map_err(|_| silent())?
     }
 
     /// Returns the nodes of a domain, connected ones first.
@@ -106,17 +97,4 @@ impl RemoteDomainClient {
         nodes.sort_by_key(|name| !self.mesh.has_link(name));
         nodes
     }
-}
-
-/// Calls a method of one node that belongs to no Raft group.
-pub(super) async fn call_node<M: Exportable>(
-    mesh: &Mesh,
-    node: &NodeId,
-    method: RpcMethod,
-    message: &M,
-    timeout: Duration,
-) -> Option<Bytes> {
-    let link = mesh.get_or_dial(node).await.ok()?;
-    let target = RpcTarget::without_group(method);
-    link.call(target, message, timeout).await.ok()
 }

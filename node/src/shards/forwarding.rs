@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::replication::RaftGroups;
-use bailiwick_node_cluster::replication::wire::try_domestic;
 use bailiwick_proto::edge::Caller;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ForwardedAnswer, ForwardedCall};
@@ -29,7 +28,8 @@ impl HolderClient {
     /// Has a holder answer the call, unless this node serves the group or doubts all holders.
     pub(crate) async fn forward_call<T: PublicRequest + Message, A: Message + Default>(
         &self,
-        (caller, request): (Caller, &T),
+        caller: Caller,
+        request: &T,
         within: Duration,
     ) -> ForwardOutcome<A> {
         if self.groups.get_served(&self.group).is_some() {
@@ -47,18 +47,13 @@ impl HolderClient {
             method: T::METHOD.to_owned(),
             request: request.encode_to_vec(),
         };
-        let call = (RpcMethod::ForwardedCall, call.encode_to_vec());
-        let error = match try_domestic(&self.mesh, &holder.node, call, within).await {
-            None => return ForwardOutcome::Declined,
-            Some(Ok(reply)) => {
-                let Ok(answer) = ForwardedAnswer::decode(reply) else {
-                    return ForwardOutcome::Uncertain;
-                };
+        let error = match self.mesh.call::<rpc::ForwardedCall>(&holder.node, &call, within).await {
+            Ok(answer) => {
                 self.note_index(answer.applied);
                 return A::decode(&*answer.response)
                     .map_or(ForwardOutcome::Uncertain, ForwardOutcome::Answered);
             }
-            Some(Err(error)) => error,
+            Err(error) => error,
         };
         let is_uncertain = matches!(error.kind(), ErrorKind::Uncertain | ErrorKind::Broken);
         if is_uncertain || error.kind() == ErrorKind::Unavailable {
@@ -71,12 +66,13 @@ impl HolderClient {
 /// Replies to a forwarded call with what `answer` returns. A replica that is behind declines at once: the peer can
 /// still get newer rows from another holder.
 pub(crate) async fn answer_forwarded(
-    (groups, cluster_id): (&RaftGroups, u64),
-    (from, call): (&VerifiedPeer, &ForwardedCall),
+    groups: &RaftGroups,
+    cluster_id: u64,
+    call: &ForwardedCall,
     age_max: Duration,
     answer: impl Future<Output = Result<Vec<u8>, Failure>>,
-) -> Result<RpcReply, Failure> {
-    let group = find_served_group(groups, from, &call.group)?;
+) -> Result<ForwardedAnswer, Failure> {
+    let group = find_served_group(groups, &call.group)?;
     if call.cluster_id != cluster_id
         || group.wait_applied(call.seen_index, CATCH_UP_TIMEOUT).await.is_err()
         || group.ensure_fresh(age_max, CATCH_UP_TIMEOUT).await.is_err()
@@ -85,6 +81,5 @@ pub(crate) async fn answer_forwarded(
     }
     let response = answer.await?;
     let applied = *group.reader().watch_applied_index().borrow();
-    let reply = ForwardedAnswer { response, applied }.encode_to_vec();
-    Ok(RpcReply::Pinned(Pinned::new(from.domain().clone(), reply.into())))
+    Ok(ForwardedAnswer { response, applied })
 }

@@ -8,9 +8,8 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{Mesh, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_cluster::replication::wire::call_domestic;
 use bailiwick_node_cluster::replication::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::read::copy_rows;
 use bailiwick_proto::failure::Failure;
@@ -111,8 +110,8 @@ impl HolderClient {
         let (mut holders, mut calls) =
             (listed.clone().into_iter().enumerate(), FuturesUnordered::new());
         let ask = |(turn, holder): (usize, GroupHolder)| async move {
-            let call = (RpcMethod::GroupRows, request.encode_to_vec());
-            let answer: RowsAnswer = call_domestic(&self.mesh, &holder.node, call, limit).await?;
+            let answer =
+                self.mesh.call::<rpc::GroupRows>(&holder.node, request, limit).await.ok()?;
             let is_enough = answer.applied >= request.index_min
                 && (!request.wants_barrier || answer.age_ms == Some(0))
                 && answer.cluster_id == self.control.view().cluster_id;
@@ -136,12 +135,9 @@ impl HolderClient {
 /// Returns the users group that a peer of this domain names.
 pub(super) fn find_served_group(
     groups: &RaftGroups,
-    from: &VerifiedPeer,
+
     name: &str,
 ) -> Result<Arc<RaftGroup>, Failure> {
-    if !from.is_domestic() {
-        return Err(Failure::new(ErrorKind::Refused, "rows stay in their domain"));
-    }
     let group = name.parse().ok().filter(|id: &GroupId| id.pinned_to().is_some());
     let group = group.and_then(|id| groups.get_served(&id));
     group.ok_or_else(|| Failure::unavailable("this node does not serve the group"))
@@ -149,11 +145,12 @@ pub(super) fn find_served_group(
 
 /// Answers a peer's call for rows.
 pub(crate) async fn answer_rows(
-    (groups, cluster_id): (&RaftGroups, u64),
-    from: &VerifiedPeer,
+    groups: &RaftGroups,
+    cluster_id: u64,
+
     request: RowsRequest,
-) -> Result<RpcReply, Failure> {
-    let group = find_served_group(groups, from, &request.group)?;
+) -> Result<RowsAnswer, Failure> {
+    let group = find_served_group(groups, &request.group)?;
     let within = Duration::from_millis(request.wait_ms.into());
     let is_behind = group.wait_applied(request.seen_index, CATCH_UP_TIMEOUT).await.is_err();
     group.wait_applied(request.index_min, within).await?;
@@ -174,8 +171,7 @@ pub(crate) async fn answer_rows(
     } else {
         copy()
     };
-    let answer = copied.map_err(|error| Failure::new(error.kind(), error.to_string()))?;
-    Ok(RpcReply::Pinned(Pinned::new(from.domain().clone(), answer.encode_to_vec().into())))
+    copied.map_err(|error| Failure::new(error.kind(), error.to_string()))
 }
 
 fn describe_replica(group: &RaftGroup) -> RowsAnswer {

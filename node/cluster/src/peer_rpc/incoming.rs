@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::{
-    AnySender, FrameReceiver, RpcHandler, RpcMethod, RpcReply, RpcTarget, VerifiedPeer,
+    AnySender, FrameReceiver, RpcHandler, RpcMethod, RpcPayload, RpcTarget, VerifiedPeer,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Hello, Propose, ProposeAnswer, ReadIndex, SnapshotHeader};
@@ -45,7 +45,7 @@ pub trait PeerServices: Send + Sync + 'static {
         from: &'a VerifiedPeer,
         method: RpcMethod,
         body: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>>;
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>>;
 
     /// Serves a bulk transfer of a service's method.
     fn handle_transfer<'a>(
@@ -136,7 +136,7 @@ impl PeerRpcHandler {
         from: &VerifiedPeer,
         target: RpcTarget,
         body: Bytes,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<RpcPayload, Failure> {
         let entrance = self.find_entrance(from, &target)?;
         let group = &entrance.group;
         let raft = group.raft();
@@ -312,13 +312,13 @@ impl RpcHandler for PeerRpcHandler {
         from: &'a VerifiedPeer,
         target: RpcTarget,
         body: Bytes,
-    ) -> BoxFuture<'a, Result<RpcReply, Failure>> {
+    ) -> BoxFuture<'a, Result<RpcPayload, Failure>> {
         Box::pin(async move {
             match target.method {
                 RpcMethod::Hello => {
                     let hello = Hello::decode(body).map_err(Failure::invalid)?;
                     (self.on_hello)(from, hello);
-                    Ok(RpcReply::exported(&(self.hello_builder)(&from.node_id())))
+                    Ok(RpcPayload::exported(&(self.hello_builder)(&from.node_id())))
                 }
                 method if method.service_number().is_some() => {
                     let starting = || Failure::new(ErrorKind::Unavailable, "this node is starting");

@@ -8,14 +8,11 @@ use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{
-    AnySender, CallError, Domestic, Foreign, FrameReceiver, FrameSender, Mesh, RpcMethod, RpcReply,
-    RpcTarget, StreamError,
+    AnySender, CallError, Domestic, Foreign, FrameReceiver, FrameSender, Mesh, RpcMethod,
+    RpcPayload, RpcTarget, StreamError,
 };
 use bailiwick_proto::export::GlobalGroupFrame;
 use bytes::Bytes;
-
-/// A node of this domain that is down delays a call by this time.
-const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The bytes of one message of a group. The type says which peers may get them.
 pub(crate) enum GroupFrame {
@@ -33,10 +30,10 @@ impl GroupFrame {
         }
     }
 
-    pub(crate) fn new_reply(group: &GroupId, bytes: Bytes) -> RpcReply {
+    pub(crate) fn new_reply(group: &GroupId, bytes: Bytes) -> RpcPayload {
         match Self::new(group, bytes) {
-            Self::Wide(frame) => RpcReply::exported(&frame),
-            Self::Pinned(bytes) => RpcReply::Pinned(bytes),
+            Self::Wide(frame) => RpcPayload::exported(&frame),
+            Self::Pinned(bytes) => RpcPayload::Pinned(bytes),
         }
     }
 
@@ -74,30 +71,6 @@ pub(crate) async fn call_peer(
             Err(placement_error(group, peer, link.peer().domain()))
         }
     }
-}
-
-/// Calls a node of this domain with a message that must not leave the domain.
-pub async fn call_domestic<A: prost::Message + Default>(
-    mesh: &Mesh,
-    node: &NodeId,
-    call: (RpcMethod, Vec<u8>),
-    timeout: Duration,
-) -> Option<A> {
-    A::decode(try_domestic(mesh, node, call, timeout).await?.ok()?).ok()
-}
-
-/// Does the same, and tells how the call has failed. `None` if it could not be sent.
-pub async fn try_domestic(
-    mesh: &Mesh,
-    node: &NodeId,
-    (method, message): (RpcMethod, Vec<u8>),
-    timeout: Duration,
-) -> Option<Result<Bytes, CallError>> {
-    let link = tokio::time::timeout(DIAL_TIMEOUT, mesh.get_or_dial(node)).await.ok()?.ok()?;
-    let message = Pinned::new(mesh.local_identity().domain.clone(), message);
-    let cleared = clear_for_peer(&message, &PeerDomain::new(node.domain.clone())).ok()?;
-    let target = RpcTarget::without_group(method);
-    Some(link.as_domestic()?.call_pinned(target, cleared, timeout).await)
 }
 
 fn placement_error(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_core::circles::LearningCircle;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_net::{RpcMethod, RpcTarget};
+use bailiwick_net::{RpcMethod, RpcTarget, rpc};
 use bailiwick_node_cluster::control::is_training;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ModelOffer;
@@ -88,16 +88,15 @@ impl FederatedLearning {
         };
         let within = OFFER_TIMEOUT_BASE + Duration::from_secs(offer.length / BYTES_PER_SECOND_MIN);
         let standbys = self.standby_coordinators(&terms_from_proto(run.terms.as_ref()).circle);
-        let offers = standbys.iter().map(|name| async {
-            let link = self.mesh.get_or_dial(name).await.ok()?;
-            let target = RpcTarget::without_group(RpcMethod::CheckpointOffer);
-            link.call(target, &offer, within).await.ok()
-        });
-        let taken = join_all(offers).await;
-        if taken.iter().any(Option::is_some) || taken.is_empty() {
-            Ok(())
-        } else {
-            Err(Failure::new(ErrorKind::Unavailable, "no other node took the checkpoint"))
+        let offers = standbys
+            .iter()
+            .map(|node| self.mesh.call::<rpc::CheckpointOffer>(node, &offer, within));
+        let answers = join_all(offers).await;
+        match answers.last() {
+            Some(Err(error)) if answers.iter().all(Result::is_err) => {
+                Err(Failure::unavailable(format!("no other node took the checkpoint: {error}")))
+            }
+            _ => Ok(()),
         }
     }
 

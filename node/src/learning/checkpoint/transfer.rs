@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_learning::TrainingOptions;
-use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcPayload, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::{LearningRun, TrainingCheckpoint};
@@ -42,20 +42,16 @@ impl FederatedLearning {
     }
 
     /// Fetches a checkpoint from the coordinator that wrote it.
-    pub(in crate::learning) async fn fetch_offered_checkpoint(
+    pub(crate) async fn fetch_offered_checkpoint(
         self: &Arc<Self>,
         from: &VerifiedPeer,
-        body: Bytes,
-    ) -> Result<RpcReply, Failure> {
-        let offer = ModelOffer::decode(body).map_err(Failure::invalid)?;
+        offer: ModelOffer,
+    ) -> Result<Serving, Failure> {
         let current = self.require_coordinator(from, &offer.run).await?;
         let ModelOffer { run, sha256, length, .. } = offer;
         let checkpoint = TrainingCheckpoint { sha256, length, done: 0 };
         let content = checkpoint_blob_id(&checkpoint).map_err(Failure::broken)?;
-        let answer = RpcReply::exported(&Serving {
-            sha256: checkpoint.sha256.clone(),
-            ..Serving::default()
-        });
+        let answer = Serving { sha256: checkpoint.sha256.clone(), ..Serving::default() };
         // The checkpoint is pending before it arrives, so that it is not removed before it is named.
         self.checkpoints.set_pending(PendingCheckpoint { run, checkpoint, write_time: None });
         let blob_store = self.checkpoints.blob_store();

@@ -33,13 +33,8 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl FederatedLearning {
     /// Sends the served lists to a node of this domain, unless it has them.
-    pub async fn send_lists(
-        self: &Arc<Self>,
-        to: &VerifiedPeer,
-        mut tx: AnySender,
-        mut rx: FrameReceiver,
-    ) {
-        match self.try_send_lists(to, &mut tx, &mut rx).await {
+    pub async fn send_lists(self: &Arc<Self>, mut tx: AnySender, mut rx: FrameReceiver) {
+        match self.try_send_lists(&mut tx, &mut rx).await {
             Ok(()) => tx.finish(),
             Err(failure) => {
                 let _ = tx.fail(&failure).await;
@@ -49,13 +44,13 @@ impl FederatedLearning {
 
     async fn try_send_lists(
         self: &Arc<Self>,
-        to: &VerifiedPeer,
+
         tx: &mut AnySender,
         rx: &mut FrameReceiver,
     ) -> Result<(), Failure> {
         let request = rx.recv().await.map_err(Failure::unavailable)?.unwrap_or_default();
         let request = ListsRequest::decode(request).map_err(Failure::unavailable)?;
-        if request.format != FORMAT || !to.is_domestic() {
+        if request.format != FORMAT {
             return Err(Failure::unavailable("this node has no such lists for the caller"));
         }
         let lists = self.catalog.view().served_lists().map(|lists| lists.shared());

@@ -110,7 +110,7 @@ impl AuditService {
     async fn open_page(&self, replayer: Option<DecisionReplayer>) -> Result<LogPage, Failure> {
         self.context.require_policy_lease()?;
         let (nodes, shard) = (self.list_nodes(), self.parts.users.shards.first());
-        let lists = nodes.iter().map(|node| self.users.decisions.fetch_part(node, "", 0));
+        let lists = nodes.iter().map(|node| self.users.decisions.fetch_lengths(node));
         let lists = join_all(Vec::from_iter(lists)).await;
         shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let heads =
@@ -121,7 +121,7 @@ impl AuditService {
         let mut page = LogPage { audit, heads, holders: Vec::new(), replayer };
         for (node, list) in nodes.into_iter().zip(lists) {
             match list {
-                Ok(files) => page.holders.push((node, files.lengths)),
+                Ok(lengths) => page.holders.push((node, lengths)),
                 Err(_) => page.audit.missing_nodes.push(node.name.to_string()),
             }
         }
@@ -144,8 +144,8 @@ impl AuditService {
             while let Ok(part) =
                 self.users.decisions.fetch_part(node, path, bytes.len() as u64).await
             {
-                bytes.extend(&part.content);
-                if part.content.len() < PART_BYTES {
+                bytes.extend(&part);
+                if part.len() < PART_BYTES {
                     return Some(bytes);
                 }
             }

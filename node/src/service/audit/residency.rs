@@ -11,8 +11,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
-use bailiwick_node_cluster::replication::wire::call_domestic;
+use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
@@ -106,23 +105,10 @@ impl AuditService {
         if *node == self.context.identity.node_id() {
             return tokio::time::timeout(CALL_TIMEOUT, self.search_here(request)).await.ok()?.ok();
         }
-        let call = (RpcMethod::ResidencySearch, request.encode_to_vec());
-        call_domestic(&self.parts.mesh, node, call, CALL_TIMEOUT).await
+        self.parts.mesh.call::<rpc::ResidencySearch>(node, request, CALL_TIMEOUT).await.ok()
     }
 
-    pub(crate) async fn search_for_peer(
-        &self,
-        from: &VerifiedPeer,
-        request: v1::ResidencyRequest,
-    ) -> Result<RpcReply, Failure> {
-        if !from.is_domestic() {
-            return Err(Failure::new(ErrorKind::Refused, "only its own auditors search a domain"));
-        }
-        let found = self.search_here(&request).await?.encode_to_vec();
-        Ok(RpcReply::Pinned(Pinned::new(self.context.domain().clone(), found.into())))
-    }
-
-    async fn search_here(
+    pub(crate) async fn search_here(
         &self,
         request: &v1::ResidencyRequest,
     ) -> Result<v1::ResidencyFindings, Failure> {

@@ -13,7 +13,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::grpc::PeerInfo;
-use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_net::{Mesh, RpcMethod, rpc};
 use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::replication::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
@@ -30,7 +30,6 @@ use tonic::{Request, Response};
 use self::merge::{drop_hearsay, mark_empty_learners, merge_statuses, node_status};
 use super::ServiceContext;
 use super::grpc::RpcResult;
-use super::remote_domain::call_node;
 use crate::domain_order::DomainOrder;
 use crate::machine::{LocalMachine, Severity};
 
@@ -243,8 +242,8 @@ impl ClusterService {
             return None;
         }
         let request = StatusRequest { format: 1 };
-        let asked = call_node(&self.mesh, node, RpcMethod::NodeStatus, &request, within).await;
-        Some((node.clone(), drop_hearsay(node, v1::ClusterStatus::decode(asked?).ok()?)))
+        let status = self.mesh.call::<rpc::NodeStatus>(node, &request, within).await.ok()?;
+        Some((node.clone(), drop_hearsay(node, status)))
     }
 
     fn domain_status(

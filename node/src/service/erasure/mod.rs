@@ -20,7 +20,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
-use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_net::{Mesh, RpcMethod, rpc};
 use bailiwick_node_cluster::replication::StayBook;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
@@ -37,7 +37,7 @@ use prost::Message as _;
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;
-use super::remote_domain::{FORMAT, call_node};
+use super::remote_domain::FORMAT;
 use super::user::access::LocalUser;
 use super::user_controls::time_to_rfc3339;
 use super::{RevisionTracker, ServiceContext, SliceErasureQueue, UserAccess, UserShard};
@@ -322,9 +322,7 @@ impl ErasureService {
         if *node == self.context.identity.node_id() {
             return self.local_erasure_status(request).ok();
         }
-        let asked =
-            call_node(&self.mesh, node, RpcMethod::ErasureStatus, request, STATUS_TIMEOUT).await;
-        ErasureAnswer::decode(asked?).ok()
+        self.mesh.call::<rpc::ErasureStatus>(node, request, STATUS_TIMEOUT).await.ok()
     }
 
     /// Returns the progress of an erasure on this member.

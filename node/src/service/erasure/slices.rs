@@ -9,7 +9,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{RpcMethod, VerifiedPeer};
+use bailiwick_net::{RpcMethod, VerifiedPeer, rpc};
 use bailiwick_node_users::UserErasure;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};
@@ -187,19 +187,17 @@ impl ErasureService {
         let mut erased_at = *erased_at;
         let pending = match erased_at {
             None => Some("that domain has yet to confirm it"),
-            Some(at) => match client.ask_domain(domain, RpcMethod::SliceFiles, &request).await {
-                Some(SliceFilesAnswer { is_clean: true, .. }) => None,
-                Some(SliceFilesAnswer { is_unknown: true, .. }) => {
+            Some(at) => match client.call_domain::<rpc::SliceFiles>(domain, &request).await {
+                Ok(SliceFilesAnswer { is_clean: true, .. }) => None,
+                Ok(SliceFilesAnswer { is_unknown: true, .. }) => {
                     let is_old = at.plus_ms(REMEMBERED_MS_MIN) < self.context.now();
                     let is_clean =
                         is_old || self.repeat_erasure(erasure, token, domain).await == Some(false);
                     erased_at = erased_at.filter(|_| is_clean);
                     (!is_clean).then_some("that domain has lost the erasure, as after a restore")
                 }
-                Some(_) => {
-                    Some("that domain's next daily rewrite, and the end of its older backups")
-                }
-                None => Some("that domain answers"),
+                Ok(_) => Some("that domain's next daily rewrite, and the end of its older backups"),
+                Err(_) => Some("that domain answers"),
             },
         };
         v1::SliceErasure {

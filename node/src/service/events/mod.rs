@@ -143,18 +143,14 @@ impl Events for EventService {
             return Ok(Response::new(self.record_guest_events(&caller, request).await?));
         }
         let within = self.context.time_limits.events_timeout;
-        Ok(Response::new(
-            match self.users.forward_call(&caller, (stated, &request), within).await {
-                ForwardOutcome::Answered(answer) => answer,
-                ForwardOutcome::Declined => {
-                    self.record_for(&caller, request, EventsWay::Group).await?
-                }
-                ForwardOutcome::Uncertain => {
-                    let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
-                    buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
-                }
-            },
-        ))
+        Ok(Response::new(match self.users.forward_call(&caller, stated, &request, within).await {
+            ForwardOutcome::Answered(answer) => answer,
+            ForwardOutcome::Declined => self.record_for(&caller, request, EventsWay::Group).await?,
+            ForwardOutcome::Uncertain => {
+                let buffered = self.record_for(&caller, request, EventsWay::Buffer).await;
+                buffered.map_err(|failure| Failure { kind: ErrorKind::Uncertain, ..failure })?
+            }
+        }))
     }
 }
 

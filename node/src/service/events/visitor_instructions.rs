@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement};
-use bailiwick_net::{RpcMethod, RpcReply};
+use bailiwick_net::{RpcMethod, RpcPayload, rpc};
 use bailiwick_node_users::{CommandOutcome, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};
@@ -47,9 +47,8 @@ impl EventService {
             asked_ms: caller.asked_at.0,
         };
         let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT);
-        let answer: Option<InstructionAnswer> =
-            client.ask_domain(home, RpcMethod::VisitorInstructions, &notice).await;
-        stored.has_lost_instructions = answer.is_none();
+        let answer = client.call_domain::<rpc::VisitorInstructions>(home, &notice).await;
+        stored.has_lost_instructions = answer.is_err();
         // The events in the slice are in the outcome already.
         let in_slice = EventPlacement::Linked(here.clone());
         let mut left: u32 = events
@@ -70,13 +69,13 @@ impl EventService {
     pub(in crate::service) async fn receive_instructions(
         &self,
         notice: InstructionNotice,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<InstructionAnswer, Failure> {
         let mut caller = self.context.caller_from_token(&notice.token)?;
         caller.require_scope(TokenScope::Events)?;
         caller.asked_at = UnixMillis(notice.asked_ms);
         let CommandOutcome { accepted, duplicates, erased, .. } =
             self.store_foreign_instructions(&caller, &notice.instructions).await?;
-        Ok(RpcReply::exported(&InstructionAnswer { accepted, duplicates, past: erased }))
+        Ok(InstructionAnswer { accepted, duplicates, past: erased })
     }
 }
 

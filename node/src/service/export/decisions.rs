@@ -11,9 +11,8 @@ use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{Mesh, RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{Mesh, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_cluster::replication::wire::call_domestic;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use bailiwick_node_users::read::{read_decision_subjects, read_unlinked_at};
@@ -115,20 +114,7 @@ impl DecisionFinder {
         if *node == self.users.context.identity.node_id() {
             return timeout(CALL_TIMEOUT, self.search_own_log(search.clone())).await.ok()?.ok();
         }
-        let call = (RpcMethod::DecisionSearch, search.encode_to_vec());
-        call_domestic(&self.mesh, node, call, CALL_TIMEOUT).await
-    }
-
-    pub(crate) async fn search_for_peer(
-        &self,
-        from: &VerifiedPeer,
-        search: DecisionSearch,
-    ) -> Result<RpcReply, Failure> {
-        if !from.is_domestic() {
-            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
-        }
-        let found = self.search_own_log(search).await?.encode_to_vec();
-        Ok(RpcReply::Pinned(Pinned::new(self.users.context.domain().clone(), found.into())))
+        self.mesh.call::<rpc::DecisionSearch>(node, search, CALL_TIMEOUT).await.ok()
     }
 
     /// Returns the names under which the log may know a user.
@@ -143,7 +129,10 @@ impl DecisionFinder {
         Ok([names.current.into(), names.unstored.into(), row_key.into()])
     }
 
-    async fn search_own_log(&self, search: DecisionSearch) -> Result<FoundDecisions, Failure> {
+    pub(crate) async fn search_own_log(
+        &self,
+        search: DecisionSearch,
+    ) -> Result<FoundDecisions, Failure> {
         let (dir, deadline) = (self.dir.clone(), Instant::now() + SEARCH_TIME_MAX);
         self.users.context.decision_log.wait_for_queue().await;
         let (mut subjects, keys) = (Vec::new(), [search.guests, vec![search.row_key]].concat());

@@ -1,5 +1,6 @@
 //! Fetches the files of a node's decision log: for an audit, or since the node leaves the domain.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
@@ -10,7 +11,7 @@ use bailiwick_base::durable;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_users::decision_log::folder::{find_place, list_logs, measure_files};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
@@ -18,7 +19,6 @@ use bailiwick_proto::store::DecisionFiles;
 use prost::Message as _;
 
 use super::DecisionFinder;
-use crate::service::remote_domain::call_node;
 
 pub(in crate::service) const PART_BYTES: usize = 512 << 10;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,19 +50,10 @@ fn append_part(path: &Path, part: &[u8]) -> io::Result<()> {
 }
 
 impl DecisionFinder {
-    pub(crate) async fn send_files(
+    pub(crate) async fn read_own_files(
         &self,
-        from: &VerifiedPeer,
         request: DecisionFileRequest,
-    ) -> Result<RpcReply, Failure> {
-        if !from.is_domestic() {
-            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
-        }
-        let answer = self.read_own_files(request).await?.encode_to_vec();
-        Ok(RpcReply::Pinned(Pinned::new(self.users.context.domain().clone(), answer.into())))
-    }
-
-    async fn read_own_files(&self, request: DecisionFileRequest) -> Result<DecisionFiles, Failure> {
+    ) -> Result<DecisionFiles, Failure> {
         if request.name.is_empty() {
             self.users.context.decision_log.wait_for_queue().await;
             // An audit says how much is left unsealed.
@@ -72,34 +63,48 @@ impl DecisionFinder {
         self.scans.run_scan(move || read_files(&dir, &request)).await?.map_err(disk_failure)
     }
 
-    /// Fetches a part of a node's file. Without a name, it fetches the lengths of all its files.
+    /// Fetches the length of each file of a node, by its name.
+    pub(in crate::service) async fn fetch_lengths(
+        &self,
+        node: &NodeId,
+    ) -> Result<BTreeMap<String, u64>, Failure> {
+        Ok(self.ask_for_files(node, DecisionFileRequest::default()).await?.lengths)
+    }
+
+    /// Fetches the part of a node's file that begins at `offset`.
     pub(in crate::service) async fn fetch_part(
         &self,
         node: &NodeId,
         name: &str,
         offset: u64,
-    ) -> Result<DecisionFiles, Failure> {
+    ) -> Result<Vec<u8>, Failure> {
         let request = DecisionFileRequest { name: name.to_owned(), offset };
+        Ok(self.ask_for_files(node, request).await?.content)
+    }
+
+    async fn ask_for_files(
+        &self,
+        node: &NodeId,
+        request: DecisionFileRequest,
+    ) -> Result<DecisionFiles, Failure> {
         if *node == self.users.context.identity.node_id() {
             return self.read_own_files(request).await;
         }
-        let answer =
-            call_node(&self.mesh, node, RpcMethod::DecisionFiles, &request, CALL_TIMEOUT).await;
-        let silent =
-            || Failure::unavailable(format!("{} does not send its decision log", node.name));
-        answer.and_then(|bytes| DecisionFiles::decode(bytes).ok()).ok_or_else(silent)
+        let answer = self.mesh.call::<rpc::DecisionFiles>(node, &request, CALL_TIMEOUT).await;
+        answer.map_err(|error| {
+            Failure::unavailable(format!("{} does not send its decision log: {error}", node.name))
+        })
     }
 
     /// Copies all logs of another node. A repeated call copies only what is new.
     pub(crate) async fn adopt_logs(&self, node: &NodeId) -> Result<(), Failure> {
         // A log's `members` sorts after its records. So a log counts only once it is whole.
-        let lengths = self.fetch_part(node, "", 0).await?.lengths;
+        let lengths = self.fetch_lengths(node).await?;
         for (name, length) in &lengths {
             let Some(path) = find_place(&self.dir, name) else { continue };
             let mut offset = fs::metadata(&path).map_or(0, |file| file.len());
             while offset < *length {
-                let (part, path) =
-                    (self.fetch_part(node, name, offset).await?.content, path.clone());
+                let (part, path) = (self.fetch_part(node, name, offset).await?, path.clone());
                 offset = if part.is_empty() { *length } else { offset + part.len() as u64 };
                 self.scans
                     .run_scan(move || append_part(&path, &part))

@@ -8,7 +8,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ReplayAnswer, ReplayRequest};
 use bailiwick_proto::request_check::CheckedRequest as _;
@@ -19,7 +19,6 @@ use tokio::time::{Instant, timeout};
 
 use super::LawService;
 use super::replay::{ChangeCounts, LawComparison};
-use crate::service::remote_domain::call_node;
 
 const DAYS_DEFAULT: u32 = 7;
 /// A node begins no further file of its log after this time.
@@ -67,26 +66,14 @@ impl LawService {
         if *node == self.context.identity.node_id() {
             return timeout(CALL_TIMEOUT, self.replay_own_log(request)).await.ok()?.ok();
         }
-        let answer =
-            call_node(&self.rollout.mesh, node, RpcMethod::DecisionReplay, request, CALL_TIMEOUT)
-                .await;
-        ReplayAnswer::decode(answer?).ok()
+        self.rollout.mesh.call::<rpc::DecisionReplay>(node, request, CALL_TIMEOUT).await.ok()
     }
 
-    /// Answers another node. The counts stay in the domain, since they may be small.
-    pub(crate) async fn replay_for_peer(
+    /// Replays this node's log with a draft. The counts stay in the domain, since they may be small.
+    pub(crate) async fn replay_own_log(
         &self,
-        from: &VerifiedPeer,
         request: &ReplayRequest,
-    ) -> Result<RpcReply, Failure> {
-        if !from.is_domestic() {
-            return Err(Failure::new(ErrorKind::Refused, "decisions stay in their domain"));
-        }
-        let counts = self.replay_own_log(request).await?.encode_to_vec();
-        Ok(RpcReply::Pinned(Pinned::new(self.context.domain().clone(), counts.into())))
-    }
-
-    async fn replay_own_log(&self, request: &ReplayRequest) -> Result<ReplayAnswer, Failure> {
+    ) -> Result<ReplayAnswer, Failure> {
         let deadline = Instant::now() + REPLAY_TIME_MAX;
         let mut comparison = self.compare_with_draft(&request.draft).await?;
         let since = self.context.now().plus_ms(-i64::from(request.days) * DAY_MS);

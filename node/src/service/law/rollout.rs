@@ -10,7 +10,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
-use bailiwick_net::{Mesh, RpcMethod};
+use bailiwick_net::{Mesh, RpcMethod, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{ClockMonitor, ControlClient};
 use bailiwick_proto::failure::Failure;
@@ -25,7 +25,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::domain_order::DomainOrder;
 use crate::service::ServiceContext;
-use crate::service::remote_domain::call_node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a node waits for statements that it was asked about.
@@ -194,8 +193,8 @@ impl LawRollout {
             return None;
         }
         let request = LedgerHead { position: wanted, digest: Vec::new() };
-        let call = call_node(&self.mesh, node, RpcMethod::LedgerHead, &request, CALL_TIMEOUT);
-        let head = LedgerHead::decode(timeout(CALL_TIMEOUT, call).await.ok()??).ok()?;
+        let call = self.mesh.call::<rpc::LedgerHead>(node, &request, CALL_TIMEOUT);
+        let head = timeout(CALL_TIMEOUT, call).await.ok()?.ok()?;
         // A position says nothing if other statements led to it.
         self.wait_for_position(head.position).await;
         self.ledger().extends(&head).then_some(head.position)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_net::RpcMethod;
+use bailiwick_net::{RpcMethod, rpc};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerErasureAnswer, FormerErasureRequest, SliceErasureRequest};
 use bailiwick_raft::types::LogVersion;
@@ -26,8 +26,7 @@ impl RemoteDomainClient {
         fingerprint: Option<Vec<u8>>,
     ) -> Option<bool> {
         let request = FormerErasureRequest { erasure: Some(erasure), fingerprint };
-        let answer: FormerErasureAnswer =
-            self.ask_domain(domain, RpcMethod::FormerErasure, &request).await?;
+        let answer = self.call_domain::<rpc::FormerErasure>(domain, &request).await.ok()?;
         Some(answer.had_user)
     }
 }

@@ -4,7 +4,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
-use bailiwick_net::{RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcPayload, VerifiedPeer};
 use bailiwick_node_users::{
     BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
     UserRecord, read,
@@ -68,7 +68,7 @@ impl UserService {
         &self,
         from: &VerifiedPeer,
         request: HandoverRequest,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<Handover, Failure> {
         let user = self.users.locate_for_home(from, &request.token).await?;
         if request.has_moved && self.read_former_user(&user).await?.is_some() {
             let now = self.context.now();
@@ -78,23 +78,21 @@ impl UserService {
                 self.record_new_home(&user, from.domain()).await?;
             }
         }
-        Ok(RpcReply::exported(&self.build_handover(&user, from.domain()).await?))
+        self.build_handover(&user, from.domain()).await
     }
 
     pub(in crate::service) async fn send_history(
         &self,
         from: &VerifiedPeer,
         request: HandoverRequest,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<MovingHistory, Failure> {
         let user = self.users.locate_for_home(from, &request.token).await?;
         let refused =
             || Failure::new(ErrorKind::Refused, "no history may go to the sender's domain");
         let FormerUser { record, reach } =
             self.read_former_user(&user).await?.ok_or_else(refused)?;
         let page = self.read_history_page(&user, record.interests, request.after).await?;
-        Ok(RpcReply::exported(
-            &MovingHistory::new(page, &reach, from.domain()).ok_or_else(refused)?,
-        ))
+        MovingHistory::new(page, &reach, from.domain()).ok_or_else(refused)
     }
 
     /// Reads the events after a position. The first page also has the interests.
@@ -117,7 +115,7 @@ impl UserService {
         &self,
         from: &VerifiedPeer,
         request: FormerErasureRequest,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<FormerErasureAnswer, Failure> {
         let erasure = request.erasure.unwrap_or_default();
         let user = self.users.locate_for_home(from, &erasure.token).await?;
         // After an earlier erasure or a move, the files may still hold the user.
@@ -132,7 +130,7 @@ impl UserService {
             }
             self.erasures.erase_for_home(&user, &erasure, request.fingerprint.is_some()).await?;
         }
-        Ok(RpcReply::exported(&FormerErasureAnswer { had_user }))
+        Ok(FormerErasureAnswer { had_user })
     }
 
     pub(super) async fn build_handover(

@@ -7,7 +7,7 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::RpcMethod;
+use bailiwick_net::{RpcMethod, rpc};
 use bailiwick_node_users::read::{EventReader, RowReader};
 use bailiwick_node_users::{
     CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord,
@@ -55,8 +55,8 @@ impl UserMove<'_> {
         let (guest, interests, decision) = match source {
             HistorySource::FormerHome(domain) => {
                 let request = self.build_request(after);
-                let page = self.client.ask_domain(domain, RpcMethod::UserHistory, &request).await;
-                return page.ok_or_else(|| unfinished_move(domain));
+                let page = self.client.call_domain::<rpc::UserHistory>(domain, &request).await;
+                return page.map_err(|_| unfinished_move(domain));
             }
             HistorySource::Guest(guest, interests, decision) => (guest, interests, decision),
         };

@@ -16,7 +16,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
-use bailiwick_net::RpcMethod;
+use bailiwick_net::{RpcMethod, rpc};
 use bailiwick_node_users::{
     ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read,
 };
@@ -73,12 +73,14 @@ impl UserService {
             ..v1::MoveResponse::default()
         };
         let asked = attempt.build_request(Vec::new());
-        let calls = Vec::from_iter(domains.iter().map(|domain| {
-            attempt.client.ask_domain::<Handover>(domain, RpcMethod::UserHandover, &asked)
-        }));
+        let calls = Vec::from_iter(
+            domains
+                .iter()
+                .map(|domain| attempt.client.call_domain::<rpc::UserHandover>(domain, &asked)),
+        );
         let (mut handovers, mut former_homes) = (Vec::new(), Vec::new());
         for (domain, handover) in domains.iter().zip(join_all(calls).await) {
-            let Some(handover) = handover else {
+            let Ok(handover) = handover else {
                 answer.unreachable.push(domain.to_string());
                 continue;
             };
@@ -253,8 +255,8 @@ impl UserMove<'_> {
     async fn leave_rows_behind(&self, domain: &DomainId) -> Result<(), Failure> {
         self.service.record_slice(&self.user, domain).await?;
         let request = HandoverRequest { has_moved: true, ..self.build_request(Vec::new()) };
-        let told = self.client.ask_domain::<Handover>(domain, RpcMethod::UserHandover, &request);
-        told.await.map(drop).ok_or_else(|| unfinished_move(domain))
+        let told = self.client.call_domain::<rpc::UserHandover>(domain, &request);
+        told.await.map(drop).map_err(|_| unfinished_move(domain))
     }
 
     /// Fetches the history. The former home erases if nothing is left, or if the user gives up the rest.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::{RpcMethod, RpcReply, VerifiedPeer};
+use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerHomeAnswer, FormerHomeRequest};
 use bailiwick_proto::v1;
@@ -38,18 +38,18 @@ impl UserService {
             client.list_other_domains(self.context.domain()).into_iter().partition(may_ask);
         let request = FormerHomeRequest { token: caller.token.clone().unwrap_or_default() };
         let calls = Vec::from_iter(
-            domains.iter().map(|domain| client.ask_domain(domain, RpcMethod::FormerHome, &request)),
+            domains.iter().map(|domain| client.call_domain::<rpc::FormerHome>(domain, &request)),
         );
         let not_asked = barred.iter().map(DomainId::to_string).collect();
         let mut homes = FormerHomes { not_asked, ..FormerHomes::default() };
         for (domain, answer) in domains.iter().zip(join_all(calls).await) {
             let domain = domain.to_string();
             match answer {
-                Some(FormerHomeAnswer { has_user: true, is_erasable }) => {
+                Ok(FormerHomeAnswer { has_user: true, is_erasable }) => {
                     homes.found.push(v1::OtherHome { domain, is_erasable });
                 }
-                Some(_) => {}
-                None => homes.unreachable.push(domain),
+                Ok(_) => {}
+                Err(_) => homes.unreachable.push(domain),
             }
         }
         homes
@@ -60,14 +60,14 @@ impl UserService {
         &self,
         from: &VerifiedPeer,
         request: FormerHomeRequest,
-    ) -> Result<RpcReply, Failure> {
+    ) -> Result<FormerHomeAnswer, Failure> {
         let caller = self.users.verify_home_peer(from, &request.token)?;
         let user = self.users.locate_unchecked(caller.require_token()?).await?;
         let Some(former) = self.read_former_user(&user).await? else {
-            return Ok(RpcReply::exported(&FormerHomeAnswer::default()));
+            return Ok(FormerHomeAnswer::default());
         };
         let is_erasable = self.users.locate_for_home(from, &request.token).await.is_ok();
         let has_user = is_erasable || former.reach.contains(from.domain());
-        Ok(RpcReply::exported(&FormerHomeAnswer { has_user, is_erasable }))
+        Ok(FormerHomeAnswer { has_user, is_erasable })
     }
 }

@@ -107,12 +107,10 @@ impl Recommendations for RecommendService {
         let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
         let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
         let within = self.context.time_limits.read_timeout;
-        Ok(Response::new(
-            match self.users.forward_call(&caller, (stated, &request), within).await {
-                ForwardOutcome::Answered(answer) => answer,
-                _ => self.recommend_for(&caller, request).await?,
-            },
-        ))
+        Ok(Response::new(match self.users.forward_call(&caller, stated, &request, within).await {
+            ForwardOutcome::Answered(answer) => answer,
+            _ => self.recommend_for(&caller, request).await?,
+        }))
     }
 
     async fn recommend_batch(

@@ -176,7 +176,8 @@ impl UserAccess {
     >(
         &self,
         caller: &VerifiedCaller,
-        call: (edge::Caller, &T),
+        stated: edge::Caller,
+        request: &T,
         within: Duration,
     ) -> ForwardOutcome<A> {
         let (Some((issuer, subject)), true) = (caller.user_identity(), self.shards.lacks_groups())
@@ -187,7 +188,7 @@ impl UserAccess {
             return ForwardOutcome::Declined;
         }
         let holders = self.shards.holders_of(&self.shards.user_key(issuer, subject));
-        Box::pin(holders.forward_call(call, within)).await
+        Box::pin(holders.forward_call(stated, request, within)).await
     }
 
     /// Returns the place of the caller's rows in this domain, which need not be the caller's home.
