@@ -160,7 +160,7 @@ fn a_guardian_has_the_childs_controls_and_no_others() {
         let token = office.minter.sign_raw(&with(changes));
         let verified = office.verifier.verify(&token, NOW).unwrap();
         check_access(AccessRule::of_method(method), Some(&verified))
-            .map_err(|failure| failure.message)
+            .map_err(|refusal| refusal.failure.message)
     };
     let guardian = json!({"child": "kim", "scope": "guardian"});
     for (method, rule) in ACCESS_RULES {

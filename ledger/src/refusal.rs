@@ -2,7 +2,7 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 
 use crate::StaffRole;
 
@@ -59,6 +59,8 @@ pub enum LedgerRefusal {
     OlderVersion { pack: Jurisdiction, highest: u32 },
     #[error("the law has changed since this draft was written; write a new one")]
     Outdated,
+    #[error("users_groups is {found}, and the domain has {fixed}: set it to {fixed}")]
+    OtherGroupCount { found: u32, fixed: u32 },
     #[error("{0}")]
     Conflict(String),
 }
@@ -66,6 +68,16 @@ pub enum LedgerRefusal {
 impl LedgerRefusal {
     pub(crate) fn invalid(field: &'static str, problem: impl ToString) -> Self {
         Self::Invalid { field, problem: problem.to_string() }
+    }
+
+    /// Returns the code that the proposer of a refused command gets.
+    pub fn code(&self) -> FailureCode {
+        match self {
+            Self::OtherKey => FailureCode::OtherKey,
+            Self::WrongSignature => FailureCode::WrongSignature,
+            Self::OtherGroupCount { .. } => FailureCode::OtherGroupCount,
+            _ => FailureCode::Unspecified,
+        }
     }
 
     /// Returns the error class.
@@ -81,6 +93,7 @@ impl LedgerRefusal {
             | Self::TooFewApprovals { .. }
             | Self::OlderVersion { .. }
             | Self::Outdated
+            | Self::OtherGroupCount { .. }
             | Self::Conflict(_) => ErrorKind::Stale,
             _ => ErrorKind::Refused,
         }
@@ -95,6 +108,12 @@ impl From<LedgerRefusal> for Failure {
             }
             _ => Self::new(refusal.kind(), refusal.to_string()),
         }
+    }
+}
+
+impl From<LedgerRefusal> for CodedFailure {
+    fn from(refusal: LedgerRefusal) -> Self {
+        Self { code: refusal.code(), failure: refusal.into() }
     }
 }
 

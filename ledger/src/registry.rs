@@ -78,13 +78,11 @@ impl DomainRecord {
     /// Checks that a node with the settings `new` looks for each user where the other nodes do.
     ///
     /// # Errors
-    /// [`LedgerRefusal::Conflict`] with the setting that differs.
+    /// A refusal that names the setting that differs.
     pub fn check_successor(&self, new: &PutDomain) -> Result<(), LedgerRefusal> {
         let (fixed, found) = (u32::from(self.users_groups), new.users_groups);
-        let words =
-            format!("users_groups is {found}, and the domain has {fixed}: set it to {fixed}");
         let is_division = new.is_divided && found.is_multiple_of(fixed);
-        require(fixed == found || is_division, LedgerRefusal::Conflict(words))?;
+        require(fixed == found || is_division, LedgerRefusal::OtherGroupCount { found, fixed })?;
         let words = "row.key is not the domain's: copy keys_dir from another node of the domain";
         let is_same_key = self.row_key_check.is_empty() || self.row_key_check == new.row_key_check;
         require(is_same_key, LedgerRefusal::Conflict(words.into()))

@@ -126,7 +126,8 @@ async fn every_method_takes_the_tokens_that_the_table_of_scopes_names() {
             .flat_map(|token| releases.map(|r| (token.clone(), r)));
         for (token, release) in callers {
             let verified = token.as_deref().map(|t| verifier.verify(t, system_clock()).unwrap());
-            let expected = check_access(rule, verified.as_ref()).map_err(|failure| failure.kind);
+            let expected =
+                check_access(rule, verified.as_ref()).map_err(|refusal| refusal.failure.kind);
             let answer = call(routes.clone(), method, token, release);
             calls.push(async move { ((method, release), verified, expected, answer.await) });
         }

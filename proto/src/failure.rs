@@ -1,10 +1,15 @@
 //! The failure that a caller gets, and its mapping to gRPC and HTTP.
 
+mod code;
+
 use std::fmt::Display;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use serde::Serialize;
+
+pub use self::code::CodedFailure;
+pub use crate::store::FailureCode;
 
 /// A failure that a caller gets: its kind, a message for people, and the invalid field.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

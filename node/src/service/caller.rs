@@ -176,16 +176,6 @@ impl ServiceContext {
         Ok((self.admit_caller(method, read_caller(request.metadata())?)?, request.into_inner()))
     }
 
-    /// An erasure's time counts only up to this node's clock. If that is far behind, it seems older than the stored
-    /// choice. Another node, or a later try, must then get the chance to store it.
-    pub(super) fn blame_clock(&self, caller: &VerifiedCaller, failure: Failure) -> Failure {
-        let is_behind = self.now().plus_ms(CLOCK_SKEW_MS_MAX) < caller.asked_at;
-        if is_behind && failure == CommandRefusal::too_late().into() {
-            return Failure::unavailable("this node's clock is behind the router's; ask again");
-        }
-        failure
-    }
-
     /// Verifies the caller that a router has stated, for a method.
     pub(super) fn admit_caller(
         &self,

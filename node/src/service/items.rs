@@ -11,7 +11,7 @@ use bailiwick_ledger::{DomainSigner, LedgerRefusal};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup, RaftGroups};
 use bailiwick_node_ranking::catalog;
 use bailiwick_node_ranking::catalog::{NO_SUCH_ITEM, read};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{
@@ -162,16 +162,16 @@ impl CatalogService {
         let committed =
             group.propose(command.into(), self.context.time_limits.write_timeout * 2).await?;
         let outcome = CatalogOutcome::decode(committed.outcome.clone()).map_err(Failure::broken)?;
-        match outcome.refused.as_str() {
-            "" => Ok((committed, outcome)),
-            why if has_shared_keys && why == LedgerRefusal::WrongSignature.to_string() => {
+        if outcome.refused.is_empty() {
+            return Ok((committed, outcome));
+        }
+        match outcome.code().or_from_released_text(&outcome.refused) {
+            FailureCode::WrongSignature if has_shared_keys => {
                 let words = "a SKU with this domain's name has overwritten its key in the catalog; `bailiwick cluster finalize-upgrade` in each domain heals that";
                 Err(Failure::unavailable(words))
             }
-            why if why == LedgerRefusal::OtherKey.to_string() => {
-                Err(LedgerRefusal::OtherKey.into())
-            }
-            why => Err(Failure::new(ErrorKind::Invalid, why)),
+            FailureCode::OtherKey => Err(LedgerRefusal::OtherKey.into()),
+            _ => Err(Failure::new(ErrorKind::Invalid, outcome.refused)),
         }
     }
 
@@ -298,7 +298,10 @@ impl CatalogService {
         missing: fn() -> Failure,
     ) -> Result<String, Failure> {
         let (committed, mut outcome) = self.change_catalog(change, allowed_by).await?;
-        match outcome.refusals.pop().filter(|refusal| refusal.error != NO_SUCH_ITEM) {
+        let invalid = outcome.refusals.pop().filter(|refusal| {
+            refusal.code().or_from_released_text(&refusal.error) != FailureCode::NoSuchItem
+        });
+        match invalid {
             Some(refusal) => Err(Failure::new(ErrorKind::Invalid, refusal.error)),
             None if outcome.changed == 0 => Err(missing()),
             None => Ok(self

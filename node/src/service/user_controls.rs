@@ -94,8 +94,7 @@ impl Person for UserService {
         let (caller, _) = self.context.accept(request)?;
         let user = self.users.require_stored_user(&caller).await?;
         let is_known = self.is_known(&caller, &user).await?;
-        let answer = self.erasures.erase_user(&caller, is_known).await;
-        Ok(Response::new(answer.map_err(|failure| self.context.blame_clock(&caller, failure))?))
+        Ok(Response::new(self.erasures.erase_user(&caller, is_known).await?))
     }
 
     async fn complain(&self, request: Request<v1::ComplaintRequest>) -> RpcResult<v1::Complaint> {
@@ -150,7 +149,7 @@ impl UserService {
         let reader = user.shard.group.reader();
         let (builder, before) = (&user.shard.builder, self.users.read_known(&user).ok());
         let build = || builder.put_consent(reader, &user.key, patch, self.context.now());
-        let (committed, applied) = self.users.propose_with_retry(&user.shard, build).await?;
+        let (committed, applied) = self.users.propose_with_retry(&user.shard, &build).await?;
         let consent = applied.consent.unwrap_or_default();
         self.events.count_answers(caller, &before.unwrap_or_default().choices, &consent);
         // The receipt below is made here, so this replica must have the change.
@@ -212,7 +211,7 @@ impl UserService {
         let builder = &user.shard.builder;
         let when = || CommandTime { asked_at: caller.asked_at, proposed_at: self.context.now() };
         let build = || builder.put_interests(reader, &user.key, &interests, when());
-        let (committed, _) = self.users.propose_with_retry(&user.shard, build).await?;
+        let (committed, _) = self.users.propose_with_retry(&user.shard, &build).await?;
         self.users.note_token_of_change(caller, &user).await;
         let revision = self.revisions.mint(user.shard.group.id(), committed.log_index);
         Ok(interests_to_proto(interests, revision))
@@ -262,7 +261,8 @@ impl UserService {
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
         let build = || builder.record_slice(reader, &user.key, domain, self.context.now());
-        self.users.propose_with_retry(&user.shard, build).await.map(|_| ())
+        self.users.propose_with_retry(&user.shard, &build).await?;
+        Ok(())
     }
 }
 

@@ -17,7 +17,7 @@ use bailiwick_net::{ProcessIdentity, TrustBundle};
 use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_users::crypto::DomainSecret;
 use bailiwick_node_users::read::{UserReadError, read_lineage};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
@@ -157,9 +157,9 @@ impl NodeRegistrar {
     async fn state_settings(&self, has_state: bool) -> Result<(), Failure> {
         let began = Instant::now();
         while let Err(failure) = self.state(Content::Settings(self.plan.settings.clone())).await {
-            let may_wait = !has_state && failure.message.contains("users_groups");
+            let may_wait = !has_state && failure.code == FailureCode::OtherGroupCount;
             if !may_wait || began.elapsed() > DIVISION_WAIT_MAX {
-                return Err(failure);
+                return Err(failure.into());
             }
             tracing::warn!(%failure, "the node ends, unless a restore divides the groups now");
             sleep(RETRY_INTERVAL).await;
@@ -167,7 +167,7 @@ impl NodeRegistrar {
         Ok(())
     }
 
-    async fn join_ledger(&self) -> Result<(), Failure> {
+    async fn join_ledger(&self) -> Result<(), CodedFailure> {
         if self.parts.control.view().ledger.domain_key(self.parts.context.domain()).is_some() {
             return Ok(());
         }
@@ -192,7 +192,7 @@ impl NodeRegistrar {
                 .is_some();
             if !is_known
                 && is_unsigned()
-                && let Err(failure) =
+                && let Err(CodedFailure { failure, .. }) =
                     self.commit(Change::PutPack(PutPack { source: file.text().into() })).await
             {
                 warn_of_pack(file, &failure);
@@ -304,14 +304,14 @@ impl NodeRegistrar {
     }
 
     /// A node that is behind does not know which of its keys the ledger names. It tries the newest first.
-    async fn state(&self, content: Content) -> Result<u64, Failure> {
+    async fn state(&self, content: Content) -> Result<u64, CodedFailure> {
         let signer = &self.parts.control_client.signer;
         loop {
             for key in signer.list_keys().iter().rev() {
                 let now = (self.parts.context.clock)();
                 let statement = signer.sign_with_key(key.number(), content.clone(), now);
                 match self.commit(Change::Statement(statement)).await {
-                    Err(failure) if failure.message == LedgerRefusal::OtherKey.to_string() => {}
+                    Err(failure) if failure.code == FailureCode::OtherKey => {}
                     done => return done,
                 }
             }
@@ -322,7 +322,7 @@ impl NodeRegistrar {
         }
     }
 
-    async fn commit(&self, change: Change) -> Result<u64, Failure> {
+    async fn commit(&self, change: Change) -> Result<u64, CodedFailure> {
         self.parts.control_client.commit_with_retries(change).await
     }
 }

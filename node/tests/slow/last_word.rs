@@ -335,3 +335,29 @@ async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
     erase(chosen_ms + 1).await.unwrap();
     world.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_desk_of_a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
+    let world = TestCluster::with_one_node().await;
+    let lag = Duration::from_secs(20);
+    let users = &*world.services(TestCluster::of_domain("us")).users;
+    let chosen_ms = world.clock()().0;
+    let anna = edge::Caller { asked_ms: chosen_ms, ..world.caller("anna", "US-CA", "person") };
+    let choice = v1::PutConsentRequest { consent: Some("granted".into()), ..Default::default() };
+    users.put_consent(request(anna, choice)).await.unwrap();
+    let erase = |asked_ms| {
+        let staff = edge::Caller { asked_ms, ..world.caller("ada", "US-CA", "privacy:requests") };
+        let named =
+            v1::DeskRequest { user: "anna".into(), home: "US-CA".into(), ..Default::default() };
+        v1::desk_server::Desk::erase(users, request(staff, named))
+    };
+    assert_eq!(erase(chosen_ms - 1).await.unwrap_err().code(), tonic::Code::FailedPrecondition);
+
+    world.set_clocks_back(lag);
+    let refusal = erase(chosen_ms + 1).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
+    assert!(refusal.message().contains("this node's clock"), "{refusal}");
+    world.pass(lag);
+    assert_eq!(erase(chosen_ms + 1).await.unwrap().into_inner().found, Some(true));
+    world.stop().await;
+}

@@ -1,6 +1,6 @@
 //! The failures that callers get for this crate's errors.
 
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 
 use crate::crypto::SealError;
 use crate::event_buffer::BufferError;
@@ -22,6 +22,12 @@ impl From<CommandBuildError> for Failure {
 impl From<CommandRefusal> for Failure {
     fn from(refused: CommandRefusal) -> Self {
         Self::new(refused.kind(), refused.reason)
+    }
+}
+
+impl From<CommandRefusal> for CodedFailure {
+    fn from(refused: CommandRefusal) -> Self {
+        Self { code: refused.failure_code(), failure: refused.into() }
     }
 }
 

@@ -731,6 +731,8 @@ pub struct ControlOutcome {
     /// The error kind of a refused statement.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
+    #[prost(enumeration = "FailureCode", tag = "3")]
+    pub code: i32,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -760,6 +762,64 @@ impl LearningPhase {
             "LEARNING_PHASE_RUNNING" => Some(Self::Running),
             "LEARNING_PHASE_DONE" => Some(Self::Done),
             "LEARNING_PHASE_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
+}
+/// The cause of a failure, where a caller acts on more than its kind. Releases before 0.5 send none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FailureCode {
+    Unspecified = 0,
+    /// The signature is not by the key that the domain has now.
+    OtherKey = 1,
+    WrongSignature = 2,
+    /// The domain has another number of users groups.
+    OtherGroupCount = 3,
+    NoSuchItem = 4,
+    /// The user has made a newer choice since this request.
+    LaterChoice = 5,
+    /// The request only seems older than the stored choice, since the leader's clock is behind.
+    ClockBehind = 6,
+    /// The token lacks the scope of the route.
+    MissingScope = 7,
+    /// Only a guardian's token may do this.
+    NotGuardian = 8,
+    /// No node that may answer knows the method in the needed version.
+    UnknownMethod = 9,
+}
+impl FailureCode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FAILURE_CODE_UNSPECIFIED",
+            Self::OtherKey => "FAILURE_CODE_OTHER_KEY",
+            Self::WrongSignature => "FAILURE_CODE_WRONG_SIGNATURE",
+            Self::OtherGroupCount => "FAILURE_CODE_OTHER_GROUP_COUNT",
+            Self::NoSuchItem => "FAILURE_CODE_NO_SUCH_ITEM",
+            Self::LaterChoice => "FAILURE_CODE_LATER_CHOICE",
+            Self::ClockBehind => "FAILURE_CODE_CLOCK_BEHIND",
+            Self::MissingScope => "FAILURE_CODE_MISSING_SCOPE",
+            Self::NotGuardian => "FAILURE_CODE_NOT_GUARDIAN",
+            Self::UnknownMethod => "FAILURE_CODE_UNKNOWN_METHOD",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FAILURE_CODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "FAILURE_CODE_OTHER_KEY" => Some(Self::OtherKey),
+            "FAILURE_CODE_WRONG_SIGNATURE" => Some(Self::WrongSignature),
+            "FAILURE_CODE_OTHER_GROUP_COUNT" => Some(Self::OtherGroupCount),
+            "FAILURE_CODE_NO_SUCH_ITEM" => Some(Self::NoSuchItem),
+            "FAILURE_CODE_LATER_CHOICE" => Some(Self::LaterChoice),
+            "FAILURE_CODE_CLOCK_BEHIND" => Some(Self::ClockBehind),
+            "FAILURE_CODE_MISSING_SCOPE" => Some(Self::MissingScope),
+            "FAILURE_CODE_NOT_GUARDIAN" => Some(Self::NotGuardian),
+            "FAILURE_CODE_UNKNOWN_METHOD" => Some(Self::UnknownMethod),
             _ => None,
         }
     }
@@ -2062,6 +2122,9 @@ pub struct UsersOutcome {
     /// The purchases that were taken back, as far as a day's revenue has them.
     #[prost(message, repeated, tag = "11")]
     pub refunds: ::prost::alloc::vec::Vec<EventRow>,
+    /// Refines `refusal`, which can't get new values: earlier releases would take them for a success.
+    #[prost(enumeration = "FailureCode", tag = "12")]
+    pub code: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogOutcome {
@@ -2075,6 +2138,8 @@ pub struct CatalogOutcome {
     /// The positions of the items that replaced one with a stricter limit.
     #[prost(uint32, repeated, tag = "4")]
     pub lost_limits: ::prost::alloc::vec::Vec<u32>,
+    #[prost(enumeration = "FailureCode", tag = "5")]
+    pub code: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemRefusal {
@@ -2083,6 +2148,8 @@ pub struct ItemRefusal {
     pub position: u32,
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    #[prost(enumeration = "FailureCode", tag = "3")]
+    pub code: i32,
 }
 /// The vector space of the catalog's items. The first item with a vector sets it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -24,6 +24,14 @@ pub fn defer_batch_entry() -> v1::BatchError {
     }
 }
 
+impl v1::BatchError {
+    /// Returns true for the answer of [`defer_batch_entry`]. No failure of a single request names the field `requests`.
+    #[must_use]
+    pub fn is_deferral(&self) -> bool {
+        self.kind == ErrorKind::Overloaded.as_str() && self.field() == "requests"
+    }
+}
+
 /// Returns the most items that the answer to one request of a batch can have.
 #[must_use]
 pub fn count_asked_items(entry: &v1::BatchRequestEntry) -> u32 {

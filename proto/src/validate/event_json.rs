@@ -11,8 +11,17 @@ use crate::v1;
 pub struct JsonEvents {
     /// The batch. An empty event stands for each unreadable one, so that all others keep their places.
     pub request: v1::RecordEventsRequest,
-    /// The place and the error of each unreadable event.
-    unreadable: Vec<(String, v1::EventError)>,
+    /// The error of each unreadable event.
+    unreadable: Vec<v1::EventError>,
+}
+
+impl v1::EventError {
+    /// Returns the position of the faulty event in its batch: 1 for the field `events[1].item`.
+    #[must_use]
+    pub fn event_index(&self) -> Option<usize> {
+        let (index, _) = self.field.strip_prefix("events[")?.split_once(']')?;
+        index.parse().ok()
+    }
 }
 
 impl JsonEvents {
@@ -41,7 +50,7 @@ impl JsonEvents {
                 // The position refers to a text that the client never saw.
                 let error =
                     failure.message.split(" at line ").next().unwrap_or_default().to_owned();
-                unreadable.push((place, v1::EventError { field, error }));
+                unreadable.push(v1::EventError { field, error });
                 *event = Value::Object(serde_json::Map::new());
             }
         }
@@ -54,7 +63,7 @@ impl JsonEvents {
     pub fn restore_errors(self, response: &mut v1::RecordEventsResponse) {
         let mut own = self.unreadable.into_iter().peekable();
         for error in &mut response.errors {
-            if let Some((_, found)) = own.next_if(|(place, _)| error.field.starts_with(place)) {
+            if let Some(found) = own.next_if(|own| own.event_index() == error.event_index()) {
                 *error = found;
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainKey, Ledger, LedgerRefusal, read_stated_key};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::control_command::Change as Command;
 use bailiwick_proto::store::control_row::Row;
 use bailiwick_proto::store::statement_body::Content;
@@ -38,8 +38,8 @@ pub struct ControlMachine {
     ledger: Mutex<Arc<Ledger>>,
 }
 
-fn refused_failure(why: impl ToString) -> Failure {
-    Failure::new(ErrorKind::Refused, why.to_string())
+fn refused_failure(why: impl ToString) -> CodedFailure {
+    Failure::new(ErrorKind::Refused, why.to_string()).into()
 }
 
 impl ControlMachine {
@@ -54,7 +54,7 @@ impl ControlMachine {
         at.log_version >= LogVersion::LEDGER || self.ledger.lock().position() > 0
     }
 
-    fn refuse(&self, at: CommandPosition, why: LedgerRefusal) -> Failure {
+    fn refuse(&self, at: CommandPosition, why: LedgerRefusal) -> CodedFailure {
         self.refusals.record(
             RefusalKind::Command,
             &GroupId::Control,
@@ -69,7 +69,7 @@ impl ControlMachine {
         at: CommandPosition,
         bytes: &[u8],
         view: &mut StateView<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CodedFailure> {
         let decode = |bytes, view: &StateView<'_>| {
             let decoded = decode_control_command(bytes);
             decoded.inspect_err(|error| error.halt_if_newer(at, view)).map_err(refused_failure)
@@ -111,7 +111,7 @@ impl ControlMachine {
         &self,
         at: CommandPosition,
         write: impl FnOnce() -> WrittenRow,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CodedFailure> {
         if self.needs_signatures(at) && !is_planted(Mutant::BelieveLeader) {
             return Err(self.refuse(at, LedgerRefusal::Unsigned));
         }
@@ -125,7 +125,7 @@ impl ControlMachine {
         at: CommandPosition,
         statement: &DomainStatement,
         view: &mut StateView<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CodedFailure> {
         if !self.needs_signatures(at)
             || find_later_version(statement).is_some_and(|(needed, _)| at.log_version < needed)
         {
@@ -190,8 +190,11 @@ pub fn decode_control_command(bytes: &[u8]) -> Result<(Command, i64), CommandDec
 impl StateMachine for ControlMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
         let refusal = self.apply_command(at, command, view).err();
-        let outcome =
-            refusal.map(|why| ControlOutcome { kind: why.kind.to_string(), refused: why.message });
+        let outcome = refusal.map(|CodedFailure { code, failure }| ControlOutcome {
+            kind: failure.kind.to_string(),
+            refused: failure.message,
+            code: code.into(),
+        });
         outcome.unwrap_or_default().encode_to_vec()
     }
 

@@ -49,7 +49,8 @@ impl StateMachine for ProofCheckingMachine {
                 let entry = format!("entry {}", at.index);
                 let refused =
                     self.refusals.record(RefusalKind::Command, &self.group, &entry, &why).message;
-                CatalogOutcome { refused, ..CatalogOutcome::default() }.encode_to_vec()
+                CatalogOutcome { refused, code: why.code().into(), ..CatalogOutcome::default() }
+                    .encode_to_vec()
             }
         }
     }

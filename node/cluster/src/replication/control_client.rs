@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::DomainSigner;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement};
 use bytes::Bytes;
@@ -64,7 +64,7 @@ impl ControlClient {
     ///
     /// # Errors
     /// The refusal.
-    pub async fn commit_with_retries(&self, change: Change) -> Result<u64, Failure> {
+    pub async fn commit_with_retries(&self, change: Change) -> Result<u64, CodedFailure> {
         let command = self.encode_command(change, "the start of a node");
         loop {
             match self.group.propose_anywhere(command.clone(), PROPOSE_TIMEOUT).await {
@@ -72,7 +72,7 @@ impl ControlClient {
                 Err(GroupError::Refused(failure))
                     if matches!(failure.kind, ErrorKind::Refused | ErrorKind::Invalid) =>
                 {
-                    return Err(failure);
+                    return Err(failure.into());
                 }
                 Err(error) => {
                     tracing::debug!(%error, "the control group did not take a change yet")
@@ -83,11 +83,14 @@ impl ControlClient {
     }
 }
 
-fn read_outcome(done: &CommittedCommand) -> Result<(), Failure> {
+fn read_outcome(done: &CommittedCommand) -> Result<(), CodedFailure> {
     let outcome = ControlOutcome::decode(done.outcome.clone()).map_err(Failure::broken)?;
     let kind = ErrorKind::ALL.into_iter().find(|kind| kind.as_str() == outcome.kind);
     match outcome.refused.as_str() {
         "" => Ok(()),
-        why => Err(Failure::new(kind.unwrap_or(ErrorKind::Refused), why)),
+        why => {
+            let code = outcome.code().or_from_released_text(why);
+            Err(Failure::new(kind.unwrap_or(ErrorKind::Refused), why).with_code(code))
+        }
     }
 }

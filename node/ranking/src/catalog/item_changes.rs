@@ -1,6 +1,8 @@
 //! The commands that change items: put, patch, hide and delete. They keep each SKU under one item.
 
+use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::store::{
     CatalogOutcome, HideItem, ItemPatch, ItemRefusal, ItemRow, SkuOwnerRow, StoredSku,
 };
@@ -110,14 +112,24 @@ fn store_item(
     Ok(old.is_some_and(|old| has_lost_limit(old, item)))
 }
 
+fn refuse_item(reason: impl Into<String>) -> CodedFailure {
+    Failure::new(ErrorKind::Invalid, reason).into()
+}
+
 /// Counts one item of a command. `result` says whether it lost a limit.
-fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, String>) {
+fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, CodedFailure>) {
     match result {
         Ok(has_lost_limit) => {
             outcome.changed += 1;
             outcome.lost_limits.extend(has_lost_limit.then_some(position));
         }
-        Err(error) => outcome.refusals.push(ItemRefusal { position, error }),
+        Err(CodedFailure { code, failure }) => {
+            outcome.refusals.push(ItemRefusal {
+                position,
+                error: failure.message,
+                code: code.into(),
+            });
+        }
     }
 }
 
@@ -132,7 +144,7 @@ pub(super) fn put_items(
         let old = read_item(&item.item, view);
         let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
         let item = ItemRow { added_ms, ..item };
-        let result = store_item(&item, old.as_ref(), true, view);
+        let result = store_item(&item, old.as_ref(), true, view).map_err(refuse_item);
         add_result(&mut outcome, position, result);
     }
     outcome
@@ -157,9 +169,13 @@ pub(super) fn patch_items(
     outcome
 }
 
-fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result<bool, String> {
+fn patch_item(
+    patch: ItemPatch,
+    now_ms: i64,
+    view: &mut StateView<'_>,
+) -> Result<bool, CodedFailure> {
     let ItemPatch { values, fields, create } = patch;
-    let values = values.ok_or("the change has no values")?;
+    let values = values.ok_or_else(|| refuse_item("the change has no values"))?;
     let old =
         read_item(&values.item, view).or_else(|| read_item(&find_owner(&values.item, view)?, view));
     let new = || ItemRow {
@@ -168,7 +184,9 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
         added_ms: now_ms,
         ..Default::default()
     };
-    let mut item = old.clone().or_else(|| create.then(new)).ok_or(NO_SUCH_ITEM)?;
+    let missing =
+        || Failure::new(ErrorKind::NotFound, NO_SUCH_ITEM).with_code(FailureCode::NoSuchItem);
+    let mut item = old.clone().or_else(|| create.then(new)).ok_or_else(missing)?;
     let has_field = |name: &str| fields.iter().any(|field| field == name);
     let is_sku = item.item != values.item;
     if is_sku {
@@ -176,13 +194,16 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
         if let Some(field) = other.or(values.skus.first().map(|_| "sku_details"))
             && !create
         {
-            return Err(format!("a SKU has no `{field}`; change its item `{}`", item.item));
+            return Err(refuse_item(format!(
+                "a SKU has no `{field}`; change its item `{}`",
+                item.item
+            )));
         }
         if has_lost_limit(&values, &ItemRow::default()) {
-            return Err(format!(
+            return Err(refuse_item(format!(
                 "a SKU has no age limit, bar, end or sensitive mark; give it to its item `{}`",
                 item.item
-            ));
+            )));
         }
         let mut attributes = values.typed_attributes;
         attributes.extend(values.attributes.into_iter().map(|(name, text)| (name, text.into())));
@@ -195,7 +216,7 @@ fn patch_item(patch: ItemPatch, now_ms: i64, view: &mut StateView<'_>) -> Result
     if old.as_ref() == Some(&item) {
         Ok(false)
     } else {
-        store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view)
+        store_item(&item, old.as_ref(), !is_sku && has_field("vector"), view).map_err(refuse_item)
     }
 }
 

@@ -203,7 +203,8 @@ impl AuditService {
         let build = || {
             shard.builder.put_interests(shard.group.reader(), &key, &interests, self.context.now())
         };
-        self.parts.users.propose_with_retry(&shard, build).await.map(drop)
+        self.parts.users.propose_with_retry(&shard, &build).await?;
+        Ok(())
     }
 
     async fn erase_rows(&self, person: &MadeUpPerson) -> Result<(), Failure> {

@@ -134,7 +134,8 @@ impl UserService {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };
             shard.builder.record_complaint(shard.group.reader(), &case.user, row.clone(), when)
         };
-        self.users.propose_with_retry(shard, build).await.map(drop)
+        self.users.propose_with_retry(shard, &build).await?;
+        Ok(())
     }
 
     /// Stores a user's complaint, and opens its case.

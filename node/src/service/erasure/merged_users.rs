@@ -9,7 +9,7 @@ use bailiwick_node_users::read::{
     has_rows, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
 use bailiwick_node_users::{ErasureProgress, GUESTS_MAX, UserErasure};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::{LinkedErasure, Sealed, UserName};
 use futures::future::join_all;
 use prost::Message as _;
@@ -52,6 +52,13 @@ impl UserAccess {
         let sealed = key.seal_body(entropy, &name_context(), &name.encode_to_vec());
         sealed.map_err(Failure::from)
     }
+}
+
+/// Returns true if a user has no rows, since an erasure at `asked` or earlier has taken them.
+fn was_erased_by(user: &LocalUser, asked: UnixMillis) -> Result<bool, Failure> {
+    let rows = user.shard.group.reader();
+    let was_erased = has_traces(rows, &user.key)? && !has_rows(rows, &user.key)?;
+    Ok(was_erased && read_last_erasure(rows, &user.key)? <= Some(asked))
 }
 
 impl ErasureService {
@@ -101,7 +108,7 @@ impl ErasureService {
         user: &LocalUser,
         erase: &UserErasure,
         asked: UnixMillis,
-    ) -> Result<LinkedErasures, Failure> {
+    ) -> Result<LinkedErasures, CodedFailure> {
         // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
         if self.users.read_known(user).is_ok_and(|known| asked < known.choices.asked_at) {
             return Ok(LinkedErasures::default());
@@ -131,12 +138,10 @@ impl ErasureService {
         account: UserKey,
         erase: &UserErasure,
         asked: UnixMillis,
-    ) -> Result<Option<LocatedErasure>, Failure> {
+    ) -> Result<Option<LocatedErasure>, CodedFailure> {
         let guest = self.users.locate_key(key).await?;
-        let (links, rows) = (self.users.read_merged(&guest).await?, guest.shard.group.reader());
-        let was_erased = has_traces(rows, &key)? && !has_rows(rows, &key)?;
-        let is_earlier = read_last_erasure(rows, &key)? <= Some(asked);
-        if links.account != Some(account) && !(was_erased && is_earlier) {
+        let links = self.users.read_merged(&guest).await?;
+        if links.account != Some(account) && !was_erased_by(&guest, asked)? {
             return Ok(None);
         }
         self.erase_other_id(&guest, erase, asked).await
@@ -147,7 +152,7 @@ impl ErasureService {
         other: &LocalUser,
         erase: &UserErasure,
         asked: UnixMillis,
-    ) -> Result<Option<LocatedErasure>, Failure> {
+    ) -> Result<Option<LocatedErasure>, CodedFailure> {
         let (_, own) = self.prepare_erasure(other, asked, erase.deadline_days).await?;
         let own = UserErasure { is_move: erase.is_move, ..own };
         self.erase_rows(other, &own, asked).await?;

@@ -28,7 +28,7 @@ use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_node_users::read::RowReader;
 use bailiwick_node_users::training::may_train_on;
 use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, UserReadError};
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
@@ -72,6 +72,20 @@ fn tell_found(erasure: &ErasureProgress) -> Option<bool> {
     erasure.found.filter(|found| *found || erasure.former_homes.is_empty())
 }
 
+/// The progress of an erasure on one node of the domain.
+struct MemberStatus {
+    node: NodeId,
+    role: &'static str,
+    /// `None` if the node does not answer.
+    answer: Option<ErasureAnswer>,
+}
+
+fn have_all_erased(members: &[MemberStatus], erasure: &ErasureProgress) -> bool {
+    members
+        .iter()
+        .all(|member| member.answer.as_ref().is_some_and(|it| is_member_done(erasure, it)))
+}
+
 /// Erases users, and reports the progress of each erasure on every node of the domain.
 pub struct ErasureService {
     pub(crate) context: Arc<ServiceContext>,
@@ -101,10 +115,18 @@ impl ErasureService {
         let law = self.context.resolve_law(caller.home(), &caller.location);
         let deadline_days = law.policy.limits.get(LimitKind::ErasureDays);
         let (id, erase) = self.prepare_erasure(&user, asked, deadline_days).await?;
+        // The lowered time can seem older than the stored choice. Another node, or a later try, must then get its chance.
+        let map_clock_skew = |refusal: CodedFailure| {
+            if refusal.code == FailureCode::LaterChoice && asked < caller.asked_at {
+                Failure::unavailable("this node's clock is behind the router's; ask again")
+            } else {
+                refusal.failure
+            }
+        };
         let LinkedErasures { awaited, unreached } =
-            self.erase_merged_users(&user, &erase, asked).await?;
+            self.erase_merged_users(&user, &erase, asked).await.map_err(map_clock_skew)?;
         let erase = UserErasure { is_unknown: !is_known, linked: awaited, ..erase };
-        let log_index = self.erase_rows(&user, &erase, asked).await?;
+        let log_index = self.erase_rows(&user, &erase, asked).await.map_err(map_clock_skew)?;
         let not_asked = self.erase_former_homes(caller, &user, &erase.receipt_hash, asked).await;
         let group = user.shard.group.id();
         let erasure = self.locate_erasure(user.shard.clone(), erase.receipt_hash).await?;
@@ -136,7 +158,7 @@ impl ErasureService {
         user: &LocalUser,
         erase: &UserErasure,
         asked: UnixMillis,
-    ) -> Result<u64, Failure> {
+    ) -> Result<u64, CodedFailure> {
         let shard = &user.shard;
         let build = || {
             shard.builder.erase_user(
@@ -145,11 +167,12 @@ impl ErasureService {
                 CommandTime { asked_at: asked, proposed_at: self.context.now() },
             )
         };
-        let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+        let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
         shard
             .group
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)
-            .await?;
+            .await
+            .map_err(Failure::from)?;
         Ok(committed.log_index)
     }
 
@@ -196,13 +219,12 @@ impl ErasureService {
         let own =
             LocatedErasure { shard: user.shard.clone(), receipt: id.hash(), progress: erasure };
         let (members, are_linked_done, slices) = futures::join!(
-            self.collect_member_erasures(&user.shard, &own.progress),
+            self.ask_members(&user.shard, &own.progress),
             self.are_all_done(&linked),
             self.report_slices((&own, caller.token.as_ref()), &linked),
         );
-        let is_settled = |store: &v1::StoreErasure| store.done || store.kept.is_some();
-        let members_done =
-            are_linked_done && members.iter().all(|member| member.stores.iter().all(is_settled));
+        let members_done = are_linked_done && have_all_erased(&members, &own.progress);
+        let members = self.describe_members(members, &own.progress);
         let (found, erasure) = (tell_found(&own.progress), own.progress);
         let report = v1::Erasure {
             id: id.to_string(),
@@ -254,9 +276,9 @@ impl ErasureService {
         found.filter(|found| found.holder_hash == id.holder_hash(&user.key)).ok_or_else(missing)
     }
 
-    async fn collect_member_erasures(
+    fn describe_members(
         &self,
-        shard: &UserShard,
+        members: Vec<MemberStatus>,
         erasure: &ErasureProgress,
     ) -> Vec<v1::MemberErasure> {
         let (context, now) = (&self.context, self.context.now());
@@ -264,14 +286,13 @@ impl ErasureService {
             tombstone: count_trace_days(&context.policy, now),
             decisions: context.policy.find_longest_days(LimitKind::LogDays, now),
         };
-        let to_proto =
-            |(node, role, answer): (NodeId, &str, Option<ErasureAnswer>)| v1::MemberErasure {
-                node: node.name.to_string(),
-                role: role.to_owned(),
-                reachable: answer.is_some(),
-                stores: stores_to_proto(erasure, answer.as_ref(), &days),
-            };
-        self.ask_members(shard, erasure).await.into_iter().map(to_proto).collect()
+        let to_proto = |MemberStatus { node, role, answer }| v1::MemberErasure {
+            node: node.name.to_string(),
+            role: role.to_owned(),
+            reachable: answer.is_some(),
+            stores: stores_to_proto(erasure, answer.as_ref(), &days),
+        };
+        members.into_iter().map(to_proto).collect()
     }
 
     async fn are_all_done(&self, erasures: &[LocatedErasure]) -> bool {
@@ -280,17 +301,10 @@ impl ErasureService {
     }
 
     async fn are_members_done(&self, shard: &UserShard, erasure: &ErasureProgress) -> bool {
-        let members = self.ask_members(shard, erasure).await;
-        members
-            .iter()
-            .all(|(.., answer)| answer.as_ref().is_some_and(|it| is_member_done(erasure, it)))
+        have_all_erased(&self.ask_members(shard, erasure).await, erasure)
     }
 
-    async fn ask_members(
-        &self,
-        shard: &UserShard,
-        erasure: &ErasureProgress,
-    ) -> Vec<(NodeId, &'static str, Option<ErasureAnswer>)> {
+    async fn ask_members(&self, shard: &UserShard, erasure: &ErasureProgress) -> Vec<MemberStatus> {
         let request = &ErasureRequest {
             format: FORMAT,
             group: shard.group.id().to_string(),
@@ -308,7 +322,7 @@ impl ErasureService {
         roles.extend(shard.group.list_members().await);
         let members = roles.into_iter().map(|(node, role)| async move {
             let answer = self.fetch_erasure_status(&node, request).await;
-            (node, role, answer)
+            MemberStatus { node, role, answer }
         });
         join_all(Vec::from_iter(members)).await
     }

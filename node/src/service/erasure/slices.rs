@@ -153,7 +153,8 @@ impl ErasureService {
             .ok_or_else(|| Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"))?;
         let now = self.context.now();
         let build = || Ok(shard.builder.record_slice_erasure(receipt, domain, now));
-        self.users.propose_with_retry(&shard, build).await.map(|_| ())
+        self.users.propose_with_retry(&shard, &build).await?;
+        Ok(())
     }
 
     /// Starts the open parts of a person's erasures again. Returns the least progress of each other domain.
@@ -260,7 +261,8 @@ impl ErasureService {
         };
         let asked = UnixMillis(request.asked_ms);
         let linked = self.erase_merged_users(user, &erase, asked).await?.awaited;
-        self.erase_rows(user, &UserErasure { linked, ..erase }, asked).await.map(|_| ())
+        self.erase_rows(user, &UserErasure { linked, ..erase }, asked).await?;
+        Ok(())
     }
 }
 

@@ -79,11 +79,12 @@ impl EventService {
         faulty: &[v1::EventError],
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
         let (mut by_group, mut errors) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let faulty = BTreeSet::from_iter(faulty.iter().filter_map(v1::EventError::event_index));
         let mut marks_by_list = BTreeMap::<_, BTreeSet<_>>::new();
         for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
         {
             let path = format!("events[{at}].");
-            if faulty.iter().any(|fault| fault.field.starts_with(&path)) {
+            if faulty.contains(&at) {
                 continue;
             }
             // The group counts across requests. This keeps a flood in one request out of its log.

@@ -68,7 +68,7 @@ impl ErasureService {
                 continue;
             }
             let build = || Ok(shard.builder.await_former_home(receipt, domain, self.context.now()));
-            let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+            let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
             shard
                 .group
                 .wait_applied(committed.log_index, self.context.time_limits.write_timeout)

@@ -57,7 +57,7 @@ impl UserService {
         let LocalUser { key, shard } = user;
         let build =
             || shard.builder.record_new_home(shard.group.reader(), key, domain, self.context.now());
-        let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+        let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
         Ok(shard
             .group
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)

@@ -209,7 +209,8 @@ impl UserMove<'_> {
             CommandTime { asked_at: self.caller.asked_at, proposed_at: self.service.context.now() };
         let build =
             || shard.builder.put_interests(shard.group.reader(), &self.user.key, &joined, when);
-        self.service.users.propose_with_retry(shard, build).await.map(|_| None)
+        self.service.users.propose_with_retry(shard, &build).await?;
+        Ok(None)
     }
 }
 

@@ -283,7 +283,7 @@ impl UserService {
             (&user.shard, CommandTime { asked_at, proposed_at: self.context.now() });
         let build =
             || shard.builder.record_merge(shard.group.reader(), &user.key, others.clone(), when);
-        let (committed, _) = self.users.propose_with_retry(shard, build).await?;
+        let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
         Ok(shard
             .group
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)

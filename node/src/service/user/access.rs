@@ -16,12 +16,13 @@ use bailiwick_node_users::{
     BlockedItem, CommandBuildError, CommandOutcome, ConsentState, KnownUser,
 };
 use bailiwick_proto::edge;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{AccessRule, PublicRequest};
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{ChangeOrigin, Expire, ExpireUser, UsersRefusal};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use prost::Message;
 
 use crate::service::caller::VerifiedCaller;
@@ -295,23 +296,27 @@ impl UserAccess {
 
     /// Proposes a command and decodes its outcome. If the user was erased meanwhile, this replica catches up and the
     /// command is built again.
-    pub(in crate::service) async fn propose_with_retry(
-        &self,
-        shard: &UserShard,
-        build: impl Fn() -> Result<Pinned<Bytes>, CommandBuildError>,
-    ) -> Result<(CommittedCommand, CommandOutcome), Failure> {
-        let limits = &self.context.time_limits;
-        for _ in 0..BUILD_ATTEMPTS_MAX {
-            let command = self.context.open_local(&shard.group.read(|_| build()).await?)?.clone();
-            let committed = shard.group.propose(command, limits.write_timeout).await?;
-            match CommandOutcome::decode(&committed.outcome) {
-                Err(refused) if refused.code == UsersRefusal::Erased => {
-                    shard.group.read_barrier(limits.write_timeout).await?;
+    pub(in crate::service) fn propose_with_retry<'a>(
+        &'a self,
+        shard: &'a UserShard,
+        build: &'a (dyn Fn() -> Result<Pinned<Bytes>, CommandBuildError> + Sync),
+    ) -> BoxFuture<'a, Result<(CommittedCommand, CommandOutcome), CodedFailure>> {
+        let timeout = self.context.time_limits.write_timeout;
+        Box::pin(async move {
+            for _ in 0..BUILD_ATTEMPTS_MAX {
+                let command =
+                    self.context.open_local(&shard.group.read(|_| build()).await?)?.clone();
+                let committed =
+                    shard.group.propose(command, timeout).await.map_err(Failure::from)?;
+                match CommandOutcome::decode(&committed.outcome) {
+                    Err(refused) if refused.code == UsersRefusal::Erased => {
+                        shard.group.read_barrier(timeout).await.map_err(Failure::from)?;
+                    }
+                    outcome => return Ok((committed, outcome?)),
                 }
-                outcome => return Ok((committed, outcome?)),
             }
-        }
-        Err(Failure::new(ErrorKind::Overloaded, "this person is erased again and again"))
+            Err(Failure::new(ErrorKind::Overloaded, "this person is erased again and again").into())
+        })
     }
 
     /// Proposes an unsealed change of log version 12, and waits until this replica has applied it.
@@ -323,7 +328,7 @@ impl UserAccess {
         shard.group.open().await?;
         shard.group.require_log_version(LogVersion::RIGHTS)?;
         let build = || Ok(shard.builder.encode_command(change.clone(), self.context.now()));
-        let (committed, outcome) = self.propose_with_retry(shard, build).await?;
+        let (committed, outcome) = self.propose_with_retry(shard, &build).await?;
         shard
             .group
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)

@@ -60,7 +60,7 @@ impl UserAccess {
         if let Some(patch) = known.choices.derive_patch(&merged.choices) {
             let when = CommandTime { asked_at, proposed_at: self.context.now() };
             let build = || shard.builder.put_consent(shard.group.reader(), &user.key, patch, when);
-            let (committed, _) = self.propose_with_retry(shard, build).await?;
+            let (committed, _) = self.propose_with_retry(shard, &build).await?;
             let timeout = self.context.time_limits.write_timeout;
             shard.group.wait_applied(committed.log_index, timeout).await?;
         }
@@ -149,7 +149,7 @@ impl UserAccess {
         let when = CommandTime { asked_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);
-        let (committed, _) = self.propose_with_retry(shard, build).await?;
+        let (committed, _) = self.propose_with_retry(shard, &build).await?;
         Ok(shard
             .group
             .wait_applied(committed.log_index, self.context.time_limits.write_timeout)

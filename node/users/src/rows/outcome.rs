@@ -2,13 +2,14 @@
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
+use bailiwick_proto::failure::FailureCode;
 use bailiwick_proto::store::{EventRow, UsersOutcome, UsersRefusal};
 use prost::Message as _;
 
 use super::consent::ConsentState;
 use crate::crypto::SealError;
 
-/// It has no code of its own, since earlier releases would take an unknown code for a success.
+/// Release 0.4 knows this refusal by its text, so the text must stay while that release can be in a group.
 const CLOCK_BEHIND: &str = "the clock of the group's leader is behind the router's; ask again";
 
 /// The time at which a router received a request.
@@ -28,26 +29,32 @@ pub struct CommandRefusal {
     pub code: UsersRefusal,
     /// The reason in words. It contains no personal value.
     pub reason: String,
+    /// The request is late only because the leader's clock is behind.
+    is_clock_behind: bool,
 }
 
 impl CommandRefusal {
+    fn new(code: UsersRefusal, reason: impl Into<String>) -> Self {
+        Self { code, reason: reason.into(), is_clock_behind: false }
+    }
+
     pub(crate) fn malformed(reason: impl Into<String>) -> Self {
-        Self { code: UsersRefusal::Malformed, reason: reason.into() }
+        Self::new(UsersRefusal::Malformed, reason)
     }
 
     pub(crate) fn limit_exceeded(reason: impl Into<String>) -> Self {
-        Self { code: UsersRefusal::Full, reason: reason.into() }
+        Self::new(UsersRefusal::Full, reason)
     }
 
     pub(crate) fn wrong_salt(reason: impl Into<String>) -> Self {
-        Self { code: UsersRefusal::Salt, reason: reason.into() }
+        Self::new(UsersRefusal::Salt, reason)
     }
 
     /// Returns the refusal of a request from before the user's last word.
     #[must_use]
     pub fn too_late() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
-        Self { code: UsersRefusal::Late, reason: reason.to_owned() }
+        Self::new(UsersRefusal::Late, reason)
     }
 
     /// Runs a check of a request's time. The leader's clock may have lowered that time. If only this makes the request
@@ -58,31 +65,40 @@ impl CommandRefusal {
     ) -> Result<T, E> {
         check(lowered).or_else(|_| {
             check(stated.max(lowered))?;
-            Err(Self { code: UsersRefusal::Late, reason: CLOCK_BEHIND.to_owned() }.into())
+            Err(Self { is_clock_behind: true, ..Self::new(UsersRefusal::Late, CLOCK_BEHIND) }
+                .into())
         })
     }
 
     pub(crate) fn erased() -> Self {
         let reason = "the user was erased after this command was built; build it again";
-        Self { code: UsersRefusal::Erased, reason: reason.to_owned() }
+        Self::new(UsersRefusal::Erased, reason)
     }
 
     pub(crate) fn newer_format(found: u32, known: u32) -> Self {
         let reason = format!("the command has format {found}, this version reads up to {known}");
-        Self { code: UsersRefusal::Newer, reason }
+        Self::new(UsersRefusal::Newer, reason)
     }
 
     /// Refuses a change that this build does not know, and so decodes as none.
     pub(crate) fn unknown_change() -> Self {
         let reason = "the command is empty, or of a newer release".to_owned();
-        Self { code: UsersRefusal::Newer, reason }
+        Self::new(UsersRefusal::Newer, reason)
+    }
+
+    pub(crate) fn failure_code(&self) -> FailureCode {
+        match self.code {
+            UsersRefusal::Late if self.is_clock_behind => FailureCode::ClockBehind,
+            UsersRefusal::Late => FailureCode::LaterChoice,
+            _ => FailureCode::Unspecified,
+        }
     }
 
     /// Returns the error class.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self.code {
-            UsersRefusal::Late if self.reason == CLOCK_BEHIND => ErrorKind::Unavailable,
+            UsersRefusal::Late if self.is_clock_behind => ErrorKind::Unavailable,
             UsersRefusal::Malformed | UsersRefusal::Full => ErrorKind::Invalid,
             UsersRefusal::Newer
             | UsersRefusal::Salt
@@ -117,7 +133,7 @@ impl From<SealError> for ApplyError {
             SealError::NewerFormat { .. } => UsersRefusal::Newer,
             _ => UsersRefusal::Sealed,
         };
-        Self::Refused(CommandRefusal { code, reason: error.to_string() })
+        Self::Refused(CommandRefusal::new(code, error.to_string()))
     }
 }
 
@@ -160,11 +176,15 @@ impl CommandOutcome {
     /// [`CommandRefusal`] if the command changed nothing. Its code is `None` if the outcome is not well-formed,
     /// which no state machine writes.
     pub fn decode(outcome: &[u8]) -> Result<Self, CommandRefusal> {
-        let unread =
-            |_| CommandRefusal { code: UsersRefusal::None, reason: "an unreadable outcome".into() };
+        let unread = |_| CommandRefusal::new(UsersRefusal::None, "an unreadable outcome");
         let outcome = UsersOutcome::decode(outcome).map_err(unread)?;
         if outcome.refusal() != UsersRefusal::None {
-            return Err(CommandRefusal { code: outcome.refusal(), reason: outcome.refused });
+            let cause = outcome.code().or_from_released_text(&outcome.refused);
+            return Err(CommandRefusal {
+                code: outcome.refusal(),
+                reason: outcome.refused,
+                is_clock_behind: cause == FailureCode::ClockBehind,
+            });
         }
         let consent = outcome.consent.as_ref().map(ConsentState::from_row).transpose();
         Ok(Self {
@@ -183,6 +203,32 @@ impl CommandOutcome {
 
 impl From<CommandRefusal> for UsersOutcome {
     fn from(refused: CommandRefusal) -> Self {
-        Self { refusal: refused.code.into(), refused: refused.reason, ..Self::default() }
+        Self {
+            refusal: refused.code.into(),
+            code: refused.failure_code().into(),
+            refused: refused.reason,
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_clock_is_known_by_its_code_or_by_the_text_of_an_older_leader() {
+        let kind = |code: FailureCode, text: &str| {
+            let outcome = UsersOutcome {
+                refusal: UsersRefusal::Late.into(),
+                code: code.into(),
+                refused: text.to_owned(),
+                ..UsersOutcome::default()
+            };
+            CommandOutcome::decode(&outcome.encode_to_vec()).unwrap_err().kind()
+        };
+        assert_eq!(kind(FailureCode::ClockBehind, "in other words"), ErrorKind::Unavailable);
+        assert_eq!(kind(FailureCode::Unspecified, CLOCK_BEHIND), ErrorKind::Unavailable);
+        assert_eq!(kind(FailureCode::Unspecified, "a later choice"), ErrorKind::Stale);
     }
 }
