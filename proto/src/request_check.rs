@@ -61,10 +61,10 @@ checked_requests! {
     RecommendBatchRequest: validate::check_batch_size;
     CreateTokenRequest: |r| validate::validate_token_request(r).map(drop);
     MergeRequest: |r| if r.token.is_empty() {
-Err(Failure::invalid_field("token", "token is missing; it is the guest's token"))
-} else {
-Ok(())
-};
+        Err(Failure::invalid_field("token", "token is missing; it is the guest's token"))
+    } else {
+        Ok(())
+    };
     GetReportRequest: |r| match r.days {
         None | Some(1..=REPORT_DAYS_MAX) => Ok(()),
         Some(_) => Err(Failure::invalid_field("days", format!("days must be 1 to {REPORT_DAYS_MAX}"))),
@@ -72,6 +72,9 @@ Ok(())
     GetRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     DeleteRowRequest: |r| validate::parse_row_name("name", r.name.clone()).map(drop);
     ListRowsRequest: |_| Ok(());
+    ListEdgesRequest: |_| Ok(());
+    ListPoliciesRequest: |_| Ok(());
+    GetPolicyRequest: |r| validate::parse_pack_name(&r.pack).map(drop);
     ResizeVectorsRequest: |r| match r.dimensions as usize {
         1..=VECTOR_DIMENSIONS_MAX => Ok(()),
         _ => Err(Failure::invalid_field("dimensions", format!("dimensions must be 1 to {VECTOR_DIMENSIONS_MAX}"))),

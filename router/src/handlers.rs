@@ -9,8 +9,9 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::Consent;
 use bailiwick_proto::call_version::CallVersion;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest;
+use bailiwick_proto::routes::{AnyAnswer, AnyRequest, Operation};
 use bailiwick_proto::{v1, validate};
 use prost::Message;
 
@@ -19,7 +20,6 @@ use crate::admission::key_quota::check_batch_size;
 use crate::metrics::VariantLabels;
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
-use crate::upstream::calls::unknown_method;
 use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
 /// The items of one part of a batch.
@@ -32,23 +32,51 @@ const BATCH_BYTES_MAX: usize = 32 << 20;
 pub(crate) type HandlerResult<T> = Result<T, Failure>;
 
 impl RouterState {
-    /// Checks a request and sends it to the nodes of its route.
-    pub(crate) async fn forward<R: CheckedRequest, T: Message + Default>(
+    /// Answers a request of any route but an upload.
+    pub(crate) async fn answer_request(
         &self,
         admitted: &AdmittedRequest,
-        request: &R,
-    ) -> HandlerResult<T> {
-        request.check()?;
-        let messages = vec![request.encode_to_vec().into()];
-        self.call_nodes(admitted, messages, request.version_needed()).await
+        request: Box<dyn AnyRequest>,
+    ) -> Result<Box<dyn AnyAnswer>, CodedFailure> {
+        Ok(match admitted.operation {
+            Operation::Recommend => Box::new(self.recommend(admitted, &request.downcast()?).await?),
+            Operation::RecommendBatch => {
+                Box::new(self.recommend_batch(admitted, request.downcast()?).await?)
+            }
+            Operation::RecordEvents => {
+                Box::new(self.record_events(admitted, &request.downcast()?).await?)
+            }
+            Operation::PutConsent => {
+                let request = request.downcast()?;
+                check_guardian(admitted, &request)?;
+                self.forward(admitted, &request).await?
+            }
+            Operation::Export => Box::new(self.export(admitted, &request.downcast()?).await?),
+            Operation::Erase => Box::new(self.erase(admitted).await?),
+            Operation::ListEdges => Box::new(self.list_edges(admitted)),
+            Operation::ListPolicies => Box::new(self.list_policies().await?),
+            Operation::GetPolicy => Box::new(self.get_policy(&request.downcast()?).await?),
+            _ => self.forward(admitted, &*request).await?,
+        })
     }
 
-    pub(crate) async fn recommend(
+    /// Checks a request and sends it to the nodes of its route.
+    pub(crate) async fn forward(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &dyn AnyRequest,
+    ) -> HandlerResult<Box<dyn AnyAnswer>> {
+        request.check()?;
+        Ok(self.call_nodes(admitted, vec![request.to_protobuf()], request.version_needed()).await?)
+    }
+
+    async fn recommend(
         &self,
         admitted: &AdmittedRequest,
         request: &v1::RecommendRequest,
     ) -> HandlerResult<v1::RecommendResponse> {
-        let mut response: v1::RecommendResponse = self.forward(admitted, request).await?;
+        let mut response: v1::RecommendResponse =
+            self.forward(admitted, request).await?.downcast()?;
         if response.home_edge.is_none() {
             response.home_edge.clone_from(&admitted.home_edge);
         }
@@ -58,7 +86,7 @@ impl RouterState {
 
     /// Asks for a batch in parts, each in its turn by the key's quota. So no answer outgrows a message, and the key's
     /// single requests get their turns in between.
-    pub(crate) async fn recommend_batch(
+    async fn recommend_batch(
         &self,
         admitted: &AdmittedRequest,
         batch: v1::RecommendBatchRequest,
@@ -67,7 +95,9 @@ impl RouterState {
         batch.check()?;
         check_batch_size(key, batch.requests.len(), admitted.patience)?;
         let (mut answers, mut bytes) = (Vec::new(), 0);
-        let deferred = Some(validate::defer_batch_entry());
+        let is_answered = |it: &v1::RecommendResponse| {
+            !it.error.as_ref().is_some_and(v1::BatchError::is_deferral)
+        };
         while answers.len() < batch.requests.len() {
             let mut items = 0;
             let fits = |entry: &&_| {
@@ -78,11 +108,13 @@ impl RouterState {
             let requests = Vec::from_iter(rest.take_while(fits).cloned());
             let deadline = admitted.started_at + admitted.patience;
             self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
-            let part: v1::RecommendBatchResponse =
-                self.forward(admitted, &v1::RecommendBatchRequest { requests }).await?;
+            let part: v1::RecommendBatchResponse = self
+                .forward(admitted, &v1::RecommendBatchRequest { requests })
+                .await?
+                .downcast()?;
             let answered = answers.len();
             bytes += part.encoded_len();
-            answers.extend(part.answers.into_iter().take_while(|it| it.error != deferred));
+            answers.extend(part.answers.into_iter().take_while(is_answered));
             if answers.len() == answered {
                 return Err(Failure::broken("a node has answered no request of the batch"));
             }
@@ -114,7 +146,7 @@ impl RouterState {
         if admitted.verified.is_none() && admitted.server_key.is_none() {
             validate::check_guest_events(&request.events)?;
         }
-        let response = self.forward(admitted, request).await?;
+        let response = self.forward(admitted, request).await?.downcast()?;
         let home_edge = admitted.token.is_none().then(|| self.find_own_edge()).flatten();
         Ok(v1::RecordEventsResponse { home_edge, ..response })
     }
@@ -123,7 +155,7 @@ impl RouterState {
         self.cluster_view.current().edge_urls.get(&self.local_domain).cloned()
     }
 
-    pub(crate) fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
+    fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
         let (view, place) = (self.cluster_view.current(), &admitted.location);
         let today = admitted.received_at.utc_date().unwrap_or_default();
         let nearest =
@@ -145,15 +177,18 @@ impl RouterState {
     }
 
     /// Prefers nodes after release 0.1. Also returns whether one of that release may have answered.
-    async fn forward_to_newer<R: CheckedRequest, T: Message + Default>(
+    async fn forward_to_newer(
         &self,
         admitted: &AdmittedRequest,
-        request: &R,
-    ) -> HandlerResult<(T, bool)> {
+        request: &dyn AnyRequest,
+    ) -> HandlerResult<(Box<dyn AnyAnswer>, bool)> {
         request.check()?;
-        let (messages, needed) = (vec![request.encode_to_vec().into()], request.version_needed());
+        let messages = vec![request.to_protobuf()];
+        let needed = request.version_needed();
         match self.call_nodes(admitted, messages, needed.max(CallVersion::SECOND)).await {
-            Err(failure) if failure == unknown_method() && needed == CallVersion::FIRST => {
+            Err(failure)
+                if failure.code == FailureCode::UnknownMethod && needed == CallVersion::FIRST =>
+            {
                 Ok((self.forward(admitted, request).await?, true))
             }
             answer => Ok((answer?, false)),
@@ -165,8 +200,8 @@ impl RouterState {
         &self,
         admitted: &AdmittedRequest,
     ) -> HandlerResult<v1::ErasureReceipt> {
-        let (mut receipt, is_old): (v1::ErasureReceipt, _) =
-            self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
+        let (answer, is_old) = self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
+        let mut receipt: v1::ErasureReceipt = answer.downcast()?;
         if is_old {
             let domains = self.cluster_view.current().domains_by_latency().into_iter();
             receipt.not_asked =
@@ -181,8 +216,8 @@ impl RouterState {
         admitted: &AdmittedRequest,
         request: &v1::ExportRequest,
     ) -> HandlerResult<v1::ExportResponse> {
-        let (mut export, is_old): (v1::ExportResponse, _) =
-            self.forward_to_newer(admitted, request).await?;
+        let (answer, is_old) = self.forward_to_newer(admitted, request).await?;
+        let mut export: v1::ExportResponse = answer.downcast()?;
         if is_old {
             let view = self.cluster_view.current();
             let own = view.nodes.iter().filter(|node| *node.domain() == self.local_domain);
@@ -191,26 +226,14 @@ impl RouterState {
         Ok(export)
     }
 
-    pub(crate) async fn put_consent(
-        &self,
-        admitted: &AdmittedRequest,
-        request: &v1::PutConsentRequest,
-    ) -> HandlerResult<v1::Consent> {
-        check_guardian(admitted, request)?;
-        self.forward(admitted, request).await
-    }
-
     /// Lists the packs that this router holds, since it enforces those.
-    pub(crate) async fn list_policies(&self) -> HandlerResult<v1::ListPoliciesResponse> {
+    async fn list_policies(&self) -> HandlerResult<v1::ListPoliciesResponse> {
         let view = self.fetch_leased_view().await?;
         let policies = view.loaded_packs.iter().map(summarize_pack).collect();
         Ok(v1::ListPoliciesResponse { policies })
     }
 
-    pub(crate) async fn get_policy(
-        &self,
-        request: &v1::GetPolicyRequest,
-    ) -> HandlerResult<v1::Policy> {
+    async fn get_policy(&self, request: &v1::GetPolicyRequest) -> HandlerResult<v1::Policy> {
         let wanted = validate::parse_pack_name(&request.pack)?;
         let view = self.fetch_leased_view().await?;
         let found = view
@@ -241,22 +264,23 @@ impl RouterState {
 }
 
 /// Checks that a guardian's token gives parental consent. A child can't give it.
-pub(crate) fn check_guardian(
+fn check_guardian(
     admitted: &AdmittedRequest,
     request: &v1::PutConsentRequest,
-) -> HandlerResult<()> {
+) -> Result<(), CodedFailure> {
     if validate::validate_consent(request)?.consent != Some(Consent::Parental) {
         return Ok(());
     }
     let verified = admitted.verified.as_deref();
-    match verified.filter(|verified| verified.child.is_some()) {
+    let checked = match verified.filter(|verified| verified.child.is_some()) {
         Some(verified) => verified.require_scope(TokenScope::Guardian),
         None => {
             let words =
                 "consent `parental` needs a token with the scope `guardian` and the claim `child`";
             Err(Failure::new(ErrorKind::Refused, words))
         }
-    }
+    };
+    checked.map_err(|failure| failure.with_code(FailureCode::NotGuardian))
 }
 
 fn summarize_pack(pack: &LoadedPack) -> v1::PolicySummary {

@@ -17,7 +17,7 @@ use bailiwick_core::policy::{
 use bailiwick_core::routing::{
     EventHome, RequestPurpose, RequestRoute, RoutingContext, route_request,
 };
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{BodyKind, Operation, RouteClass};
 use http::request::Parts;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -102,7 +102,7 @@ pub(crate) struct RequestPermit<'a> {
 #[derive(Debug)]
 pub(crate) enum Rejection {
     /// The request failed.
-    Failed(Failure),
+    Failed(CodedFailure),
     /// The request belongs to another domain's router.
     Redirect {
         /// The URL of that router, without a path.
@@ -112,7 +112,7 @@ pub(crate) enum Rejection {
 
 impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
-        Self::Failed(failure)
+        Self::Failed(failure.into())
     }
 }
 
@@ -193,8 +193,9 @@ impl RouterState {
         let token = admitted_request::parse_bearer_token(headers)?;
         let has_key = token.is_some_and(is_server_key);
         let location = admitted_request::resolve_location(&self.config, headers, peer, has_key)?;
-        let VerifiedBearer { verified, server_key } =
-            self.verify_bearer(operation, (token, headers), &location, received_at)?;
+        let VerifiedBearer { verified, server_key } = self
+            .verify_bearer(operation, token, headers, &location, received_at)
+            .map_err(Rejection::Failed)?;
         let default = operation.default_timeout(self.config.limits.request_timeout);
         let patience = admitted_request::timeout(headers)?.unwrap_or(default);
         let mut admitted = AdmittedRequest {

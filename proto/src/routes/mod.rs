@@ -2,7 +2,10 @@
 //!
 //! All of it follows from one row of `table.rs`. Routers and nodes read the same rows.
 
+mod http_input;
+mod messages;
 mod rules;
+mod sparse_json;
 mod table;
 
 use std::time::Duration;
@@ -11,6 +14,8 @@ use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 use serde_json::Value;
 
+pub use http_input::HttpInput;
+pub use messages::{AnyAnswer, AnyRequest};
 pub use rules::{AccessRule, BodyKind, CallEffect, RouteClass};
 pub use table::{ACCESS_RULES, Operation, PublicRequest};
 
@@ -104,7 +109,7 @@ impl Operation {
     #[must_use]
     pub fn body_kind(self) -> BodyKind {
         let route = self.route();
-        if route.is_stream {
+        if route.request_readers.is_none() {
             BodyKind::Lines
         } else if route.method == Method::GET || route.method == Method::DELETE {
             BodyKind::Nothing
@@ -116,7 +121,7 @@ impl Operation {
     /// The query parameters that the operation accepts.
     #[must_use]
     pub fn query_parameters(self) -> &'static [&'static str] {
-        self.route().rules.query
+        self.route().query
     }
 
     /// The timeout if the client sets none. `default` is the router's configured timeout.

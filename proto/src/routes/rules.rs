@@ -74,7 +74,6 @@ pub(super) struct RouteRules {
     /// The answer may be 404, although the path has no variable part.
     pub(super) may_find_nothing: bool,
     pub(super) success: &'static [StatusCode],
-    pub(super) query: &'static [&'static str],
     /// The default timeout is at least this long, whatever the router's setting says.
     pub(super) timeout_seconds_min: u64,
 }
@@ -101,7 +100,6 @@ pub(super) const DEFAULTS: RouteRules = RouteRules {
     only_reads: false,
     may_find_nothing: false,
     success: &[StatusCode::OK],
-    query: &[],
     timeout_seconds_min: 0,
 };
 

@@ -6,11 +6,15 @@
 //!     rules;
 //! ```
 //! `Request: stream` takes one message a line. `Request: shared` is a message that does not tell its method.
+//! `(Request, path: id, query: [days])` names the fields that an HTTP request has in its URL.
+//!
+//! A router serves each row over HTTP and gRPC: it reads the request, checks it, and forwards it to a node.
 
 use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 use serde_json::Value;
 
+use super::messages::{AnswerDecoder, RequestReaders, decode_answer, decode_request};
 use super::rules::{
     APPROVE_DRAFTS, AUDIT, AccessRule, CATALOG, DEFAULTS, DESK, IMPORT_EVENTS, LAW, LEARNING,
     OPERATE_CLUSTER, READ_PACKS, READ_REPORTS, RouteClass, RouteRules, USER_CONTROLS, USER_DATA,
@@ -31,18 +35,42 @@ pub(super) struct Route {
     pub(super) method: Method,
     pub(super) path: &'static str,
     pub(super) grpc_method: &'static str,
-    pub(super) is_stream: bool,
+    pub(super) query: &'static [&'static str],
+    /// `None` for a stream, whose messages an upload reads one by one.
+    pub(super) request_readers: Option<RequestReaders>,
+    pub(super) decode_answer: AnswerDecoder,
     pub(super) request_schema: fn(&mut SchemaGenerator) -> Value,
     pub(super) response_schema: fn(&mut SchemaGenerator) -> Value,
     pub(super) rules: RouteRules,
 }
 
-macro_rules! is_stream {
-    (stream) => {
-        true
+/// No reader of JSON is compiled for a method without a body.
+macro_rules! read_body {
+    (GET, $input:ident) => {
+        Default::default()
     };
-    ($(shared)?) => {
-        false
+    (DELETE, $input:ident) => {
+        Default::default()
+    };
+    ($method:ident, $input:ident) => {
+        $input.parse_body()?
+    };
+}
+
+macro_rules! request_readers {
+    ($method:ident, $request:ident: stream, []) => {
+        None
+    };
+    ($method:ident, $request:ident $(: shared)?, [$($url_field:ident)*]) => {
+        Some(RequestReaders {
+            from_protobuf: decode_request::<v1::$request>,
+            #[allow(unused_mut, unused_variables, reason = "a route may have neither body nor parameters")]
+            from_http: |input| {
+                let mut request: v1::$request = read_body!($method, input);
+                $(request.$url_field = input.parse_parameter(stringify!($url_field))?;)*
+                Ok(Box::new(request))
+            },
+        })
     };
 }
 
@@ -62,7 +90,9 @@ macro_rules! routes {
     ($(
         $(#[$doc:meta])+
         $operation:ident, $name:literal, $method:ident $path:literal,
-        $grpc_method:literal($request:ident $(: $form:ident)?) -> $answer:ident,
+        $grpc_method:literal(
+            $request:ident $(: $form:ident)? $(, path: $path_field:ident)? $(, query: [$($query_field:ident),+])?
+        ) -> $answer:ident,
         $rules:expr;
     )+) => {
         /// One operation of the public API.
@@ -88,7 +118,11 @@ macro_rules! routes {
                             method: Method::$method,
                             path: $path,
                             grpc_method: $grpc_method,
-                            is_stream: is_stream!($($form)?),
+                            query: &[$($(stringify!($query_field)),+)?],
+                            request_readers: request_readers!(
+                                $method, $request $(: $form)?, [$($path_field)? $($($query_field)+)?]
+                            ),
+                            decode_answer: decode_answer::<v1::$answer>,
                             request_schema: |schemas| schemas.subschema_for::<v1::$request>().into(),
                             response_schema: |schemas| schemas.subschema_for::<v1::$answer>().into(),
                             rules: $rules,
@@ -142,11 +176,10 @@ routes! {
 
     /// Reading the report of lists and experiments.
     GetReport, "get_report", GET "/v1/report",
-        "Reports/Get"(GetReportRequest) -> Report,
+        "Reports/Get"(GetReportRequest, query: [days, row, made_up]) -> Report,
         RouteRules {
             access: READ_REPORTS,
             is_local: true,
-            query: &["days", "row", "made_up"],
             timeout_seconds_min: 10,
             ..DEFAULTS
         };
@@ -173,8 +206,8 @@ routes! {
 
     /// Reading the user's consent and switches.
     GetConsent, "get_consent", GET "/v1/me/consent",
-        "Person/GetConsent"(GetConsentRequest) -> Consent,
-        RouteRules { query: &["revision"], ..USER_DATA };
+        "Person/GetConsent"(GetConsentRequest, query: [revision]) -> Consent,
+        USER_DATA;
 
     /// Changing the user's consent and switches.
     PutConsent, "put_consent", PUT "/v1/me/consent",
@@ -183,8 +216,8 @@ routes! {
 
     /// Reading the interests that the user chose.
     GetInterests, "get_interests", GET "/v1/me/interests",
-        "Person/GetInterests"(GetInterestsRequest) -> Interests,
-        RouteRules { query: &["revision"], ..USER_DATA };
+        "Person/GetInterests"(GetInterestsRequest, query: [revision]) -> Interests,
+        USER_DATA;
 
     /// Replacing the interests that the user chose.
     PutInterests, "put_interests", PUT "/v1/me/interests",
@@ -193,8 +226,8 @@ routes! {
 
     /// Exporting all data of the user.
     Export, "export", GET "/v1/me/export",
-        "Person/Export"(ExportRequest) -> ExportResponse,
-        RouteRules { query: &["decisions_before"], timeout_seconds_min: 30, ..USER_DATA };
+        "Person/Export"(ExportRequest, query: [decisions_before]) -> ExportResponse,
+        RouteRules { timeout_seconds_min: 30, ..USER_DATA };
 
     /// Erasing all data of the user. It may delete a lot at once.
     Erase, "erase", DELETE "/v1/me",
@@ -203,16 +236,15 @@ routes! {
 
     /// Reading the progress of an erasure. All members of the group report theirs.
     GetErasure, "get_erasure", GET "/v1/erasures/{id}",
-        "Person/GetErasure"(GetErasureRequest) -> Erasure,
+        "Person/GetErasure"(GetErasureRequest, path: id) -> Erasure,
         RouteRules { timeout_seconds_min: 5, ..USER_DATA };
 
     /// Exporting the user's data in this router's domain.
     ExportLocal, "export_local", GET "/v1/me/export/local",
-        "Person/ExportLocal"(ExportRequest: shared) -> ExportResponse,
+        "Person/ExportLocal"(ExportRequest: shared, query: [decisions_before]) -> ExportResponse,
         RouteRules {
             access: USER_CONTROLS,
             is_local: true,
-            query: &["decisions_before"],
             timeout_seconds_min: 30,
             ..DEFAULTS
         };
@@ -259,23 +291,23 @@ routes! {
 
     /// Answering a complaint.
     AnswerCase, "answer_case", POST "/v1/requests/{id}/answer",
-        "Desk/Answer"(AnswerCaseRequest) -> DeskCase,
+        "Desk/Answer"(AnswerCaseRequest, path: id) -> DeskCase,
         DESK;
 
     /// Checking the decision log against its heads.
     VerifyLog, "verify_log", GET "/v1/audit/verify",
-        "Audit/Verify"(LogAuditRequest: shared) -> LogAudit,
-        RouteRules { query: &["from", "to", "after_file"], ..AUDIT };
+        "Audit/Verify"(LogAuditRequest: shared, query: [from, to, after_file]) -> LogAudit,
+        AUDIT;
 
     /// Making the logged decisions again.
     ReplayLog, "replay_log", GET "/v1/audit/replay",
-        "Audit/Replay"(LogAuditRequest: shared) -> LogAudit,
-        RouteRules { query: &["from", "to", "after_file"], ..AUDIT };
+        "Audit/Replay"(LogAuditRequest: shared, query: [from, to, after_file]) -> LogAudit,
+        AUDIT;
 
     /// Reading the regulator's report.
     AuditReport, "audit_report", GET "/v1/audit/report",
-        "Audit/Report"(AuditReportRequest) -> AuditReport,
-        RouteRules { query: &["place", "from", "to"], ..AUDIT };
+        "Audit/Report"(AuditReportRequest, query: [place, from, to]) -> AuditReport,
+        AUDIT;
 
     /// Making up a person for the audit of residency.
     CreateProbe, "create_probe", POST "/v1/audit/probes",
@@ -299,13 +331,13 @@ routes! {
 
     /// Reading one item.
     GetItem, "get_item", GET "/v1/items/{item}",
-        "Items/Get"(GetItemRequest) -> Item,
+        "Items/Get"(GetItemRequest, path: item) -> Item,
         RouteRules { access: AccessRule::Token, ..CATALOG };
 
     /// Listing the catalog.
     ListItems, "list_items", GET "/v1/items",
-        "Items/List"(ListItemsRequest) -> ListItemsResponse,
-        RouteRules { query: &["after_item"], timeout_seconds_min: 10, ..CATALOG };
+        "Items/List"(ListItemsRequest, query: [after_item]) -> ListItemsResponse,
+        RouteRules { timeout_seconds_min: 10, ..CATALOG };
 
     /// Changing some fields of many items.
     PatchItems, "patch_items", PATCH "/v1/items",
@@ -314,22 +346,22 @@ routes! {
 
     /// Changing some fields of one item.
     PatchItem, "patch_item", PATCH "/v1/items/{item}",
-        "Items/Patch"(PatchItemRequest) -> PatchItemResponse,
+        "Items/Patch"(PatchItemRequest, path: item) -> PatchItemResponse,
         CATALOG;
 
     /// Deleting one item.
     DeleteItem, "delete_item", DELETE "/v1/items/{item}",
-        "Items/Delete"(DeleteItemRequest) -> DeleteItemResponse,
+        "Items/Delete"(DeleteItemRequest, path: item) -> DeleteItemResponse,
         CATALOG;
 
     /// Defining a row.
     PutRow, "put_row", PUT "/v1/rows/{name}",
-        "Rows/Put"(Row) -> ChangeRowResponse,
+        "Rows/Put"(Row, path: name) -> ChangeRowResponse,
         CATALOG;
 
     /// Reading the definition of a row.
     GetRow, "get_row", GET "/v1/rows/{name}",
-        "Rows/Get"(GetRowRequest) -> Row,
+        "Rows/Get"(GetRowRequest, path: name) -> Row,
         CATALOG;
 
     /// Listing the defined rows.
@@ -339,7 +371,7 @@ routes! {
 
     /// Deleting the definition of a row.
     DeleteRow, "delete_row", DELETE "/v1/rows/{name}",
-        "Rows/Delete"(DeleteRowRequest) -> ChangeRowResponse,
+        "Rows/Delete"(DeleteRowRequest, path: name) -> ChangeRowResponse,
         CATALOG;
 
     /// Listing the packs.
@@ -349,8 +381,8 @@ routes! {
 
     /// Reading one pack.
     GetPolicy, "get_policy", GET "/v1/policies/{pack}",
-        "Policies/Get"(GetPolicyRequest) -> Policy,
-        RouteRules { access: READ_PACKS, query: &["version"], ..DEFAULTS };
+        "Policies/Get"(GetPolicyRequest, path: pack, query: [version]) -> Policy,
+        RouteRules { access: READ_PACKS, ..DEFAULTS };
 
     /// Reading packs, drafts, suspensions and keys.
     LawStatus, "law_status", GET "/v1/policies/status",
@@ -359,8 +391,8 @@ routes! {
 
     /// Reading the history of the law.
     LawLog, "law_log", GET "/v1/policies/log",
-        "Law/Log"(LawLogRequest) -> LawLog,
-        RouteRules { access: READ_PACKS, query: &["after"], ..LAW };
+        "Law/Log"(LawLogRequest, query: [after]) -> LawLog,
+        RouteRules { access: READ_PACKS, ..LAW };
 
     /// Beginning a change of the law.
     CreateDraft, "create_draft", POST "/v1/policies/drafts",
@@ -369,32 +401,32 @@ routes! {
 
     /// Reading one draft.
     GetDraft, "get_draft", GET "/v1/policies/drafts/{id}",
-        "Law/GetDraft"(GetDraftRequest) -> PolicyDraft,
+        "Law/GetDraft"(GetDraftRequest, path: id) -> PolicyDraft,
         RouteRules { access: READ_PACKS, ..LAW };
 
     /// Finding what a draft would change.
     DraftEffect, "draft_effect", GET "/v1/policies/drafts/{id}/effect",
-        "Law/GetEffect"(DraftEffectRequest) -> DraftEffect,
-        RouteRules { access: READ_PACKS, query: &["days"], timeout_seconds_min: 30, ..LAW };
+        "Law/GetEffect"(DraftEffectRequest, path: id, query: [days]) -> DraftEffect,
+        RouteRules { access: READ_PACKS, timeout_seconds_min: 30, ..LAW };
 
     /// Handing a draft to the approvers.
     SubmitDraft, "submit_draft", POST "/v1/policies/drafts/{id}/submit",
-        "Law/Submit"(SignedRequest: shared) -> PolicyDraft,
+        "Law/Submit"(SignedRequest: shared, path: id) -> PolicyDraft,
         RouteRules { access: WRITE_DRAFTS, ..LAW };
 
     /// Approving a draft.
     ApproveDraft, "approve_draft", POST "/v1/policies/drafts/{id}/approve",
-        "Law/Approve"(SignedRequest: shared) -> PolicyDraft,
+        "Law/Approve"(SignedRequest: shared, path: id) -> PolicyDraft,
         RouteRules { access: APPROVE_DRAFTS, ..LAW };
 
     /// Starting or scheduling a draft.
     ActivateDraft, "activate_draft", POST "/v1/policies/drafts/{id}/activate",
-        "Law/Activate"(SignedRequest: shared) -> PolicyDraft,
+        "Law/Activate"(SignedRequest: shared, path: id) -> PolicyDraft,
         LAW;
 
     /// Ending a draft.
     DiscardDraft, "discard_draft", POST "/v1/policies/drafts/{id}/discard",
-        "Law/Discard"(SignedRequest: shared) -> PolicyDraft,
+        "Law/Discard"(SignedRequest: shared, path: id) -> PolicyDraft,
         LAW;
 
     /// Stopping profiling or a variant.

@@ -6,7 +6,7 @@ use bailiwick_auth::{
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_proto::edge::NamedUser;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{AccessRule, Operation};
 use http::HeaderMap;
 use http::header::ORIGIN;
@@ -26,26 +26,32 @@ impl RouterState {
     pub(crate) fn verify_bearer(
         &self,
         operation: Operation,
-        (bearer, headers): (Option<&str>, &HeaderMap),
+        bearer: Option<&str>,
+        headers: &HeaderMap,
         location: &Jurisdiction,
         now: UnixMillis,
-    ) -> Result<VerifiedBearer, Failure> {
+    ) -> Result<VerifiedBearer, CodedFailure> {
         let (rule, user) = (operation.access_rule(), read_named_user(headers)?);
         let Some(key) = bearer.filter(|bearer| is_server_key(bearer)) else {
             if user.is_some() {
                 let kind =
                     if bearer.is_some() { ErrorKind::Refused } else { ErrorKind::Unauthenticated };
                 let words = "the headers X-User need a server key; a token names its user itself";
-                return Err(Failure { field: Some("x-user".into()), ..Failure::new(kind, words) });
+                return Err(
+                    Failure { field: Some("x-user".into()), ..Failure::new(kind, words) }.into()
+                );
             }
-            let verified = bearer.map(|token| self.tokens.verify(token, now)).transpose()?;
+            let verified = bearer
+                .map(|token| self.tokens.verify(token, now))
+                .transpose()
+                .map_err(Failure::from)?;
             check_access(rule, verified.as_ref())?;
             return Ok(VerifiedBearer { verified, server_key: None });
         };
         // No script can remove these two. Node.js sends `Sec-Fetch-Mode` too, so that one tells nothing.
         if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
             let words = "a server key must not be in a browser: revoke it, and give pages tokens from POST /v1/tokens";
-            return Err(Failure::new(ErrorKind::Refused, words));
+            return Err(Failure::new(ErrorKind::Refused, words).into());
         }
         let user = user.unwrap_or_default();
         let verified = self.tokens.verify_server_key(key, &user, location, now);
@@ -56,7 +62,7 @@ impl RouterState {
             let view = self.cluster_view.current();
             let edge = view.edge_urls.get(&key.domain).map_or("a router there", String::as_str);
             let words = format!("the server key is of domain {}: send it to {edge}", key.domain);
-            return Err(Failure::new(ErrorKind::Refused, words));
+            return Err(Failure::new(ErrorKind::Refused, words).into());
         }
         check_access(rule, Some(&verified))?;
         let is_for_guest = key.mode == KeyMode::Alone && matches!(rule, AccessRule::Open(_));

@@ -7,33 +7,17 @@ use axum::extract::Request as HttpRequest;
 use axum::middleware::{Next, from_fn};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
-use bailiwick_proto::failure::Failure;
+use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
-use bailiwick_proto::v1::audit_server::AuditServer;
-use bailiwick_proto::v1::cluster_server::ClusterServer;
-use bailiwick_proto::v1::desk_server::DeskServer;
-use bailiwick_proto::v1::edges_server::EdgesServer;
-use bailiwick_proto::v1::events_server::EventsServer;
-use bailiwick_proto::v1::imports_server::ImportsServer;
-use bailiwick_proto::v1::items_server::ItemsServer;
-use bailiwick_proto::v1::law_server::LawServer;
-use bailiwick_proto::v1::learning_server::LearningServer;
-use bailiwick_proto::v1::person_server::PersonServer;
-use bailiwick_proto::v1::policies_server::PoliciesServer;
-use bailiwick_proto::v1::probe_server::ProbeServer;
-use bailiwick_proto::v1::recommendations_server::RecommendationsServer;
-use bailiwick_proto::v1::reports_server::ReportsServer;
-use bailiwick_proto::v1::rows_server::RowsServer;
-use bailiwick_proto::v1::tokens_server::TokensServer;
 use http::Response as HttpResponse;
 use tonic::Status;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 use tracing::Instrument as _;
 
+use super::handlers::GrpcCall;
 use super::health::ReadinessService;
-use super::services::GrpcApi;
 use crate::admission::client_address::peer_ip;
 use crate::admission::fairness::mark_node_answer;
 use crate::request_body::BodyError;
@@ -43,7 +27,7 @@ use crate::state::{Rejection, RouterState};
 /// The metadata key of a status that names the router of the user's home domain.
 pub(crate) const HOME_EDGE: &str = "bailiwick-home-edge";
 /// The most bytes of a message. An echo is a little larger than its payload.
-const MESSAGE_BYTES_MAX: usize = limits::BODY_BYTES_MAX + 1024;
+pub(super) const MESSAGE_BYTES_MAX: usize = limits::BODY_BYTES_MAX + 1024;
 /// The bytes before each message: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
@@ -51,41 +35,22 @@ const FRAME_HEADER_BYTES: usize = 5;
 pub(crate) fn build_routes(
     state: &Arc<RouterState>,
 ) -> Result<axum::Router, tonic_reflection::server::Error> {
-    let api = GrpcApi(Arc::clone(state));
-    let most = limits::BODY_BYTES_MAX;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(v1::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
-    let mut services = Routes::builder();
-    services
-        .add_service(RecommendationsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(EventsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(TokensServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(EdgesServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(ReportsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(ImportsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(PersonServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(DeskServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(AuditServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(ItemsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(RowsServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(PoliciesServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(LawServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(ClusterServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(LearningServer::new(api.clone()).max_decoding_message_size(most))
-        .add_service(ProbeServer::new(api).max_decoding_message_size(MESSAGE_BYTES_MAX))
-        .add_service(HealthServer::new(ReadinessService(Arc::clone(state))))
-        .add_service(reflection);
+    let health = HealthServer::new(ReadinessService(Arc::clone(state)));
+    let standard_services = Routes::new(health).add_service(reflection);
     let state = Arc::clone(state);
-    let gate = from_fn(move |request, next| admit_call(Arc::clone(&state), request, next));
-    let inner = services.routes().into_axum_router().layer(gate);
+    let operations =
+        from_fn(move |request, next| serve_operation(Arc::clone(&state), request, next));
+    let inner = standard_services.into_axum_router().layer(operations);
     let web = tower::Layer::layer(&tonic_web::GrpcWebLayer::new(), inner);
     Ok(axum::Router::new().fallback_service(web))
 }
 
-/// Admits a call by its head, or rejects it before its message is read.
-async fn admit_call(
+/// Serves a call of the table of routes, or rejects it before its message is read. Any other call goes to `next`.
+async fn serve_operation(
     state: Arc<RouterState>,
     request: HttpRequest,
     next: Next,
@@ -94,7 +59,7 @@ async fn admit_call(
         return next.run(request).await;
     };
     let span = RequestGuard::begin(&state, operation);
-    let (mut parts, mut body) = request.into_parts();
+    let (parts, mut body) = request.into_parts();
     let peer = peer_ip(&parts.extensions);
     let admitted = match state.admit_request(operation, &parts).await {
         Ok(admitted) => Arc::new(admitted),
@@ -102,12 +67,11 @@ async fn admit_call(
             span.finish_redirected();
             return redirect_status(&home).into_http();
         }
-        Err(Rejection::Failed(failure)) => {
+        Err(Rejection::Failed(CodedFailure { failure, .. })) => {
             span.finish_failed(failure.kind);
             return Status::from(failure).into_http();
         }
     };
-    parts.extensions.insert(Arc::clone(&admitted));
     let read = match operation.body_kind() {
         // A stream has a timeout for each pause instead, and keeps its place until it ends.
         BodyKind::Lines => state.reserve_body(peer).map(|permit| (body, Some(permit))),
@@ -128,8 +92,9 @@ async fn admit_call(
             .into_http();
         }
     };
+    let call = GrpcCall { state: Arc::clone(&state), admitted: Arc::clone(&admitted) };
     let mut response =
-        next.run(HttpRequest::from_parts(parts, body)).instrument(span.trace.clone()).await;
+        call.answer(HttpRequest::from_parts(parts, body)).instrument(span.trace.clone()).await;
     drop(permit);
     let status = Status::from_header_map(response.headers());
     let failed = status.filter(|status| status.code() != tonic::Code::Ok);

@@ -1,7 +1,5 @@
 //! The gRPC and gRPC-Web API.
 
 pub(crate) mod api;
+mod handlers;
 mod health;
-mod law;
-mod rights;
-mod services;

@@ -10,7 +10,7 @@ use axum::routing::MethodFilter;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::routes::{BodyKind, Operation};
+use bailiwick_proto::routes::{BodyKind, HttpInput, Operation};
 use bailiwick_proto::{v1, validate};
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT, HeaderValue};
@@ -32,7 +32,7 @@ use crate::admission::fairness::mark_node_answer;
 use crate::request_body::{BodyError, decompress_body};
 use crate::span::RequestGuard;
 use crate::state::{Rejection, RouterState};
-use crate::upload::{BatchedUpload, ItemReport, LineSplitter, UploadReport};
+use crate::upload::{BatchedUpload, LineSplitter};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
@@ -76,7 +76,8 @@ async fn handle_request(
     let ask_for_token = |failure: HttpFailure| match failure.kind() {
         // Browsers and most libraries drop the token when they follow a redirect to another origin.
         ErrorKind::Unauthenticated if !has_token => {
-            failure.without_token(state.find_own_edge().filter(|_| operation.may_redirect()))
+            let home_edge = if operation.may_redirect() { state.find_own_edge() } else { None };
+            failure.without_token(home_edge)
         }
         _ => failure,
     };
@@ -88,13 +89,10 @@ async fn handle_request(
             let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
             return build_redirect_response(&home, path);
         }
-        Err(Rejection::Failed(failure)) => {
+        Err(Rejection::Failed(refusal)) => {
             drain_body(&state, &parts, body);
-            span.finish_failed(failure.kind);
-            let scope = operation.access_rule().usual_scope();
-            let scope = scope.filter(|_| failure.message.contains("scope"));
-            return ask_for_token(HttpFailure::from(failure).with_needed_scope(scope))
-                .into_response();
+            span.finish_failed(refusal.failure.kind);
+            return ask_for_token(HttpFailure::from_coded(refusal, operation)).into_response();
         }
     };
     let answer = dispatch_operation(&state, &admitted, &mut parts, body)
@@ -127,97 +125,35 @@ async fn dispatch_operation(
     body: Body,
 ) -> HttpResult {
     let operation = admitted.operation;
-    let query = QueryParameters::from_parts(parts, operation)?;
+    let mut parameters = read_query(parts, operation)?;
     let body = decompress_body(&parts.headers, body)?;
-    let text = match operation.body_kind() {
+    let body = match operation.body_kind() {
         BodyKind::Message => read_body(state, parts, body).await?,
-        BodyKind::Lines if operation == Operation::ImportEvents => {
-            return upload_lines::<v1::ImportEventsResponse>(state, admitted, parts, body).await;
-        }
-        BodyKind::Lines if operation == Operation::PatchItems => {
-            return upload_lines::<ItemReport<v1::PatchItemRequest>>(state, admitted, parts, body)
-                .await;
-        }
-        BodyKind::Lines => {
-            return upload_lines::<ItemReport<v1::Item>>(state, admitted, parts, body).await;
-        }
+        BodyKind::Lines => return upload_lines(state, admitted, parts, body).await,
         BodyKind::Nothing => Bytes::new(),
     };
-    let path_parameter = extract_path_parameter(parts).await;
-    state.answer_http(admitted, HttpInput { body: text, path_parameter, query }).await
+    let in_path = RawPathParams::from_request_parts(parts, &()).await;
+    let in_path = in_path.map_err(|_| Failure::invalid("the path is not UTF-8"))?;
+    parameters.extend(in_path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+    state.answer_http(admitted, &HttpInput { body, parameters }).await
 }
 
-/// The parts of an HTTP request that a handler reads.
-pub(crate) struct HttpInput {
-    pub(crate) body: Bytes,
-    pub(crate) path_parameter: Result<String, Failure>,
-    pub(crate) query: QueryParameters,
-}
-
-impl HttpInput {
-    /// Parses the body. An empty body is an empty message.
-    pub(crate) fn parse_body<T: DeserializeOwned + Serialize + Default>(
-        &self,
-    ) -> Result<T, Failure> {
-        if self.body.iter().all(u8::is_ascii_whitespace) {
-            Ok(T::default())
-        } else {
-            validate::read_json(&self.body)
-        }
-    }
-}
-
-/// Returns the variable part of the path, percent-decoded.
-async fn extract_path_parameter(parts: &mut Parts) -> Result<String, Failure> {
-    let params = RawPathParams::from_request_parts(parts, &()).await;
-    let params = params.map_err(|_| Failure::new(ErrorKind::Invalid, "the path is not UTF-8"))?;
-    let first = params.iter().next().map(|(_, value)| value.to_owned());
-    first.ok_or_else(|| Failure::new(ErrorKind::Broken, "the path has no variable part"))
-}
-
-/// The parameters of the query. Each is known and occurs once.
-pub(crate) struct QueryParameters(Vec<(String, String)>);
-
-impl QueryParameters {
-    fn from_parts(parts: &Parts, operation: Operation) -> Result<Self, Failure> {
-        let found = axum::extract::Query::<Vec<(String, String)>>::try_from_uri(&parts.uri);
-        let found =
-            found.map_err(|_| Failure::new(ErrorKind::Invalid, "the query can't be read"))?.0;
-        let mut known = operation.query_parameters().to_vec();
-        // jQuery adds `_` against caches.
-        for (name, _) in found.iter().filter(|(name, _)| name != "_") {
-            let Some(at) = known.iter().position(|one| one == name) else {
-                let short: String = name.chars().take(40).collect();
-                let words = format!(
-                    "the query parameter `{}` is unknown or repeated",
-                    short.escape_debug()
-                );
-                return Err(Failure {
-                    field: Some(short),
-                    ..Failure::new(ErrorKind::Invalid, words)
-                });
-            };
-            known.swap_remove(at);
-        }
-        Ok(Self(found))
-    }
-
-    pub(crate) fn get_text(&self, wanted: &str) -> Option<String> {
-        self.0.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.clone())
-    }
-
-    pub(crate) fn get_flag(&self, wanted: &str) -> Result<Option<bool>, Failure> {
-        let bad = |_| Failure::invalid_field(wanted, format!("{wanted} must be true or false"));
-        self.get_text(wanted).map(|text| text.parse().map_err(bad)).transpose()
-    }
-
-    pub(crate) fn get_number(&self, wanted: &str) -> Result<Option<u32>, Failure> {
-        let parse = |text: String| {
-            let bad = |_| Failure::invalid_field(wanted, format!("{wanted} is not a whole number"));
-            text.parse().map_err(bad)
+/// Returns the parameters of the query. Each must be known, and occur once.
+fn read_query(parts: &Parts, operation: Operation) -> Result<Vec<(String, String)>, Failure> {
+    let found = axum::extract::Query::<Vec<(String, String)>>::try_from_uri(&parts.uri);
+    let found = found.map_err(|_| Failure::new(ErrorKind::Invalid, "the query can't be read"))?.0;
+    let mut known = operation.query_parameters().to_vec();
+    // jQuery adds `_` against caches.
+    for (name, _) in found.iter().filter(|(name, _)| name != "_") {
+        let Some(at) = known.iter().position(|one| one == name) else {
+            let short: String = name.chars().take(40).collect();
+            let words =
+                format!("the query parameter `{}` is unknown or repeated", short.escape_debug());
+            return Err(Failure { field: Some(short), ..Failure::new(ErrorKind::Invalid, words) });
         };
-        self.get_text(wanted).map(parse).transpose()
+        known.swap_remove(at);
     }
+    Ok(found)
 }
 
 /// The length in bytes that the `Content-Length` header states. Zero if there is none.
@@ -267,7 +203,7 @@ fn drain_body(state: &RouterState, parts: &Parts, body: Body) {
     });
 }
 
-async fn upload_lines<R: UploadReport>(
+async fn upload_lines(
     state: &RouterState,
     admitted: &AdmittedRequest,
     parts: &Parts,
@@ -288,7 +224,7 @@ async fn upload_lines<R: UploadReport>(
     };
     let mut body = Limited::new(body, MAX);
     let (mut lines, mut number) = (LineSplitter::default(), 0);
-    let mut upload = BatchedUpload::<R>::new(state, admitted);
+    let mut upload = BatchedUpload::new(state, admitted)?;
     while let Some(frame) = next_frame(&mut body, state.config.limits.body_timeout).await? {
         lines.push(&frame);
         while let Some(line) = lines.next() {
@@ -299,7 +235,7 @@ async fn upload_lines<R: UploadReport>(
     if let Some(line) = lines.into_last_line() {
         upload.add_line(number + 1, line).await?;
     }
-    to_json_response(&upload.finish().await?)
+    to_json_response(&*upload.finish().await?)
 }
 
 /// Returns the next bytes of the body. `None` at its end.

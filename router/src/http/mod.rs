@@ -6,4 +6,3 @@ mod handlers;
 pub mod openapi;
 pub mod pages;
 pub(crate) mod response;
-mod sparse_json;

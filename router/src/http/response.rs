@@ -3,14 +3,14 @@
 use axum::body::Body;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_proto::failure::{ErrorBody, Failure};
+use bailiwick_proto::failure::{CodedFailure, ErrorBody, Failure, FailureCode};
+use bailiwick_proto::routes::{AnyAnswer, Operation};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{Response, StatusCode};
 use serde::Serialize;
 
-use super::sparse_json::write_without_nulls;
 use crate::request_body::BodyError;
 
 /// The failure of an HTTP request, with its status code.
@@ -100,12 +100,14 @@ impl HttpFailure {
         Self { challenge: Some(TokenChallenge::Missing), home_edge, ..self }
     }
 
-    /// Names the scope that was needed, if the request was refused for a missing scope.
-    pub(crate) fn with_needed_scope(self, scope: Option<TokenScope>) -> Self {
-        match self.failure.kind {
-            ErrorKind::Refused => Self { challenge: scope.map(TokenChallenge::Scope), ..self },
-            _ => self,
-        }
+    /// Names the scope that was needed, if `operation` was refused for a missing scope.
+    pub(crate) fn from_coded(coded: CodedFailure, operation: Operation) -> Self {
+        let scope = match coded.code {
+            FailureCode::MissingScope => operation.access_rule().usual_scope(),
+            FailureCode::NotGuardian => Some(TokenScope::Guardian),
+            _ => return coded.failure.into(),
+        };
+        Self { challenge: scope.map(TokenChallenge::Scope), ..coded.failure.into() }
     }
 
     pub(crate) fn kind(&self) -> ErrorKind {
@@ -148,8 +150,8 @@ fn wrap_json(status: StatusCode, text: Vec<u8>) -> Response<Body> {
 }
 
 /// Builds the response for a message, without its absent fields.
-pub(crate) fn to_json_response(found: &impl Serialize) -> Result<Response<Body>, HttpFailure> {
-    Ok(wrap_json(StatusCode::OK, write_without_nulls(found)?))
+pub(crate) fn to_json_response(answer: &dyn AnyAnswer) -> Result<Response<Body>, HttpFailure> {
+    Ok(wrap_json(StatusCode::OK, answer.to_json()?))
 }
 
 /// Redirects the client to another domain's router, with the same path, method and body.

@@ -42,11 +42,7 @@ impl NodeClient {
     }
 
     /// Calls a public method of the node on behalf of a caller.
-    pub(crate) async fn call<T: Message + Default>(
-        &self,
-        call: PublicCall,
-        timeout: Duration,
-    ) -> Result<T, Status> {
+    pub(crate) async fn call(&self, call: PublicCall, timeout: Duration) -> Result<Bytes, Status> {
         let lacked_at = *self.lacked_method_at.lock();
         if lacked_at.is_some_and(|at| at.elapsed() < UPGRADE_CHECK_INTERVAL) {
             match self.send_envelope(&call, timeout).await {
@@ -72,11 +68,7 @@ impl NodeClient {
     }
 
     /// Calls a node of release 0.1.
-    async fn send_envelope<T: Message + Default>(
-        &self,
-        call: &PublicCall,
-        timeout: Duration,
-    ) -> Result<T, Status> {
+    async fn send_envelope(&self, call: &PublicCall, timeout: Duration) -> Result<Bytes, Status> {
         let unknown = || Status::unimplemented("this node does not know the method yet");
         let (path, envelope) = call.to_envelope().ok_or_else(unknown)?;
         self.send(&path, Request::new(vec![envelope]), timeout).await
@@ -89,21 +81,22 @@ impl NodeClient {
         timeout: Duration,
     ) -> Result<edge::Topology, Status> {
         let request = Request::new(vec![request.encode_to_vec().into()]);
-        self.send("/bailiwick.edge.v1.Node/GetTopology", request, timeout).await
+        let answer = self.send("/bailiwick.edge.v1.Node/GetTopology", request, timeout).await?;
+        edge::Topology::decode(answer).map_err(|error| Status::internal(error.to_string()))
     }
 
     /// Checks that the node answers.
     pub(crate) async fn probe(&self, timeout: Duration) -> Result<(), Status> {
         let request = Request::new(vec![Bytes::new()]);
-        self.send("/bailiwick.edge.v1.Node/Echo", request, timeout).await
+        self.send("/bailiwick.edge.v1.Node/Echo", request, timeout).await.map(drop)
     }
 
-    async fn send<T: Message + Default>(
+    async fn send(
         &self,
         path: &str,
         request: Request<Vec<Bytes>>,
         timeout: Duration,
-    ) -> Result<T, Status> {
+    ) -> Result<Bytes, Status> {
         let path = PathAndQuery::try_from(path).map_err(|e| Status::internal(e.to_string()))?;
         let mut request = request.map(stream::iter);
         request.set_timeout(timeout);
@@ -112,7 +105,7 @@ impl NodeClient {
         let closed = |error| Status::from_error(Box::new(ConnectError(Box::new(error))));
         grpc.ready().await.map_err(closed)?;
         let answer = grpc.client_streaming(request, path, BytesCodec).await?;
-        T::decode(answer.into_inner()).map_err(|error| Status::internal(error.to_string()))
+        Ok(answer.into_inner())
     }
 }
 

@@ -3,17 +3,20 @@
 
 mod lines;
 mod reports;
+mod rows;
 
 use bailiwick_core::limits;
 use bailiwick_proto::call_version::CallVersion;
-use bailiwick_proto::failure::Failure;
-use bailiwick_proto::validate;
+use bailiwick_proto::failure::{CodedFailure, Failure};
+use bailiwick_proto::routes::{AnyAnswer, Operation};
+use bailiwick_proto::{v1, validate};
 use bytes::Bytes;
 use prost::Message as _;
 
 pub(crate) use self::lines::LineSplitter;
 use self::lines::UploadLine;
-pub(crate) use self::reports::{ItemReport, UploadReport};
+use self::reports::{ItemReport, UploadReport};
+use self::rows::{EncodedRow, RowFormat, UploadRow as _};
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::state::RouterState;
 
@@ -21,7 +24,7 @@ use crate::state::RouterState;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// An upload in progress.
-pub(crate) struct BatchedUpload<'a, R> {
+pub(crate) struct BatchedUpload<'a> {
     state: &'a RouterState,
     request: &'a AdmittedRequest,
     line_numbers: Vec<u32>,
@@ -31,12 +34,24 @@ pub(crate) struct BatchedUpload<'a, R> {
     last_group: Option<String>,
     group_start: usize,
     version_needed: CallVersion,
-    report: R,
+    format: RowFormat,
+    report: Box<dyn UploadReport>,
 }
 
-impl<'a, R: UploadReport> BatchedUpload<'a, R> {
-    pub(crate) fn new(state: &'a RouterState, request: &'a AdmittedRequest) -> Self {
-        Self {
+impl<'a> BatchedUpload<'a> {
+    pub(crate) fn new(
+        state: &'a RouterState,
+        request: &'a AdmittedRequest,
+    ) -> Result<Self, Failure> {
+        let (format, report): (_, Box<dyn UploadReport>) = match request.operation {
+            Operation::PutItems => (v1::Item::FORMAT, Box::<ItemReport>::default()),
+            Operation::PatchItems => (v1::PatchItemRequest::FORMAT, Box::<ItemReport>::default()),
+            Operation::ImportEvents => {
+                (v1::ImportedEvent::FORMAT, Box::<v1::ImportEventsResponse>::default())
+            }
+            _ => return Err(Failure::broken("this route takes no upload")),
+        };
+        Ok(Self {
             state,
             request,
             line_numbers: Vec::new(),
@@ -45,15 +60,16 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
             last_group: None,
             group_start: 0,
             version_needed: CallVersion::FIRST,
-            report: R::default(),
-        }
+            format,
+            report,
+        })
     }
 
     /// Adds the line with this number. Numbers start at 1. After a bad line, the upload continues.
     pub(crate) async fn add_line(&mut self, number: u32, line: UploadLine) -> Result<(), Failure> {
         let error = match line {
             UploadLine::Whole(line) if line.trim_ascii().is_empty() => return Ok(()),
-            UploadLine::Whole(line) => match validate::read_json(&line) {
+            UploadLine::Whole(line) => match (self.format.from_json)(&line) {
                 Ok(row) => return self.add_row(number, row).await,
                 Err(failure) => {
                     match failure.field.filter(|field| !failure.message.contains(field)) {
@@ -73,22 +89,27 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
         Ok(())
     }
 
+    /// Adds a message of a gRPC stream. One that can't be decoded ends the upload.
+    pub(crate) async fn add_message(&mut self, number: u32, message: Bytes) -> Result<(), Failure> {
+        self.add_row(number, (self.format.from_protobuf)(message)?).await
+    }
+
     /// Adds the row of line `number`. The node checks it, once, while it converts it.
-    pub(crate) async fn add_row(&mut self, number: u32, row: R::Row) -> Result<(), Failure> {
-        let group = R::group_of(&row);
-        if group.is_none() || group != self.last_group.as_deref() {
-            (self.last_group, self.group_start) = (group.map(str::to_owned), self.batch.len());
+    async fn add_row(&mut self, number: u32, row: EncodedRow) -> Result<(), Failure> {
+        let EncodedRow { message, version_needed, group } = row;
+        if group.is_none() || group != self.last_group {
+            self.last_group = group;
+            self.group_start = self.batch.len();
         }
-        if self.batch.len() >= R::BATCH_ROWS_MAX || self.batch_bytes >= BATCH_BYTES_MAX {
+        if self.batch.len() >= self.format.batch_rows_max || self.batch_bytes >= BATCH_BYTES_MAX {
             // The last group waits for the next batch, unless it fills this one.
             self.flush(if self.group_start > 0 { self.group_start } else { self.batch.len() })
                 .await?;
         }
-        self.version_needed = self.version_needed.max(R::version_needed(&row));
-        let message = row.encode_to_vec();
+        self.version_needed = self.version_needed.max(version_needed);
         self.batch_bytes += message.len();
         self.line_numbers.push(number);
-        self.batch.push(message.into());
+        self.batch.push(message);
         Ok(())
     }
 
@@ -100,21 +121,20 @@ impl<'a, R: UploadReport> BatchedUpload<'a, R> {
         let Some(&first) = lines.first() else { return Ok(()) };
         (self.batch_bytes, self.group_start) = (self.batch.iter().map(Bytes::len).sum(), 0);
         let answer = self.state.call_nodes(self.request, batch, self.version_needed).await;
-        let answer = answer.map_err(|failure| {
+        let answer = answer.map_err(|CodedFailure { failure, .. }| {
             let progress = self.report.describe_progress();
             let message = format!("{} ({progress}; send again from line {first})", failure.message);
             Failure { message, ..failure }
         })?;
         // The node numbers the rows of a batch from 1.
-        self.report.add_answer(answer, |row| {
+        self.report.add_answer(answer, &|row| {
             let at = usize::try_from(row).ok().and_then(|row| row.checked_sub(1));
             at.and_then(|at| lines.get(at)).copied().unwrap_or(first)
-        });
-        Ok(())
+        })
     }
 
     /// Sends the last batch and returns the summary.
-    pub(crate) async fn finish(mut self) -> Result<R::Answer, Failure> {
+    pub(crate) async fn finish(mut self) -> Result<Box<dyn AnyAnswer>, Failure> {
         self.flush(self.batch.len()).await?;
         Ok(self.report.into_answer())
     }

@@ -9,8 +9,8 @@ use bailiwick_core::policy::HomeStatus;
 use bailiwick_core::routing::{RequestRoute, RouteTarget};
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::envelope::PublicCall;
-use bailiwick_proto::failure::Failure;
-use bailiwick_proto::routes::CallEffect;
+use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
+use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation};
 use bytes::Bytes;
 use prost::Message;
 use rand::Rng as _;
@@ -48,31 +48,32 @@ enum AttemptRank {
 }
 
 /// The result of one attempt.
-enum AttemptResult<T> {
+enum AttemptResult {
     /// An answer, or a failure that another node would repeat.
-    Settled(Result<T, Failure>),
+    Settled(Result<Box<dyn AnyAnswer>, Failure>),
     /// Another node may succeed. This attempt had no effect, or was a read.
-    TryNext(Failure),
+    TryNext(CodedFailure),
 }
 
 impl RouterState {
     /// Calls the request's method on the nodes of its route, one after the other. `messages` are the encoded request,
     /// and only nodes that know `version` take them. The request's timeout begins here: the body has one of its own.
-    pub(crate) async fn call_nodes<T: Message + Default>(
+    pub(crate) async fn call_nodes(
         &self,
         admitted: &AdmittedRequest,
         messages: Vec<Bytes>,
         version: CallVersion,
-    ) -> Result<T, Failure> {
+    ) -> Result<Box<dyn AnyAnswer>, CodedFailure> {
         let deadline = Instant::now() + admitted.patience;
         let version = version.max(admitted.version_needed());
         let _permit = self.acquire_permit(admitted, deadline).await?;
         let effect = admitted.operation.effect();
         let attempts = plan_attempts(&self.cluster_view.current(), &admitted.route, version);
-        let mut last = unreachable_failure();
+        let mut last = unreachable_failure().into();
         for (at, attempt) in attempts.iter().enumerate() {
             let started_at = Instant::now();
-            let timeout = attempt_timeout(admitted, effect, &attempts, at, (started_at, deadline));
+            let left = deadline.saturating_duration_since(started_at);
+            let timeout = attempt_timeout(admitted, effect, &attempts, at, left);
             if timeout.is_zero() {
                 continue;
             }
@@ -84,12 +85,12 @@ impl RouterState {
                 caller: admitted.to_caller(attempt.home_status),
                 messages: messages.clone(),
             };
-            match self.attempt_call(&attempt.node, effect, call, timeout).await {
+            match self.attempt_call(&attempt.node, admitted.operation, call, timeout).await {
                 AttemptResult::Settled(result) => {
                     if result.is_ok() {
                         self.record_latency(admitted.operation, started_at.elapsed());
                     }
-                    return result;
+                    return Ok(result?);
                 }
                 AttemptResult::TryNext(failure) => last = failure,
             }
@@ -97,18 +98,22 @@ impl RouterState {
         Err(last)
     }
 
-    async fn attempt_call<T: Message + Default>(
+    async fn attempt_call(
         &self,
         node: &UpstreamNode,
-        effect: CallEffect,
+        operation: Operation,
         call: PublicCall,
         timeout: Duration,
-    ) -> AttemptResult<T> {
+    ) -> AttemptResult {
         let started_at = Instant::now();
         let in_flight = node.health.track_request();
         let answer = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
         drop(in_flight);
-        let (outcome, result) = match answer {
+        let decode = |message| {
+            operation.decode_answer(message).map_err(|error| Status::internal(error.to_string()))
+        };
+        let effect = operation.effect();
+        let (outcome, result) = match answer.map(|answer| answer.and_then(decode)) {
             Ok(Ok(response)) => (CallOutcome::Answered, AttemptResult::Settled(Ok(response))),
             Ok(Err(status)) => classify_status(status, effect),
             Err(_) => (CallOutcome::TimedOut, timeout_result(effect)),
@@ -155,7 +160,7 @@ impl RouterState {
         let started_at = Instant::now();
         let outcome = match tokio::time::timeout(timeout, node.client.probe(timeout)).await {
             Ok(Ok(())) => CallOutcome::Answered,
-            Ok(Err(status)) => classify_status::<()>(status, CallEffect::Read).0,
+            Ok(Err(status)) => classify_status(status, CallEffect::Read).0,
             Err(_) => CallOutcome::TimedOut,
         };
         self.record_outcome(node, outcome, started_at.elapsed());
@@ -169,9 +174,8 @@ fn attempt_timeout(
     effect: CallEffect,
     attempts: &[UpstreamAttempt],
     at: usize,
-    (now, deadline): (Instant, Instant),
+    left: Duration,
 ) -> Duration {
-    let left = deadline.saturating_duration_since(now);
     let (this, others) = attempts.get(at..).and_then(<[_]>::split_first).unzip();
     match (effect, this.map(|attempt| attempt.rank)) {
         // INVARIANT: no second write begins while the first may still be in progress.
@@ -234,13 +238,14 @@ pub(crate) fn pick_nodes(
 }
 
 /// Returns the result of an attempt that timed out. A read can be repeated, but the outcome of a write is unknown.
-fn timeout_result<T>(effect: CallEffect) -> AttemptResult<T> {
+fn timeout_result(effect: CallEffect) -> AttemptResult {
     match effect {
         CallEffect::Read => {
             let words = "no node answered within the deadline";
             AttemptResult::TryNext(
                 Failure::new(ErrorKind::Unavailable, words)
-                    .with_retry_after(UNAVAILABLE_RETRY_DELAY),
+                    .with_retry_after(UNAVAILABLE_RETRY_DELAY)
+                    .into(),
             )
         }
         CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
@@ -253,7 +258,7 @@ fn uncertain_failure() -> Failure {
 }
 
 /// Classifies a failed call. A status with an error kind comes from the node, any other from the transport.
-fn classify_status<T>(status: Status, effect: CallEffect) -> (CallOutcome, AttemptResult<T>) {
+fn classify_status(status: Status, effect: CallEffect) -> (CallOutcome, AttemptResult) {
     if is_from_service(&status) {
         return (CallOutcome::Refused, classify_failure(status.into(), effect));
     }
@@ -269,13 +274,13 @@ fn classify_status<T>(status: Status, effect: CallEffect) -> (CallOutcome, Attem
             (CallOutcome::Refused, AttemptResult::Settled(Err(failure)))
         }
         _ if is_provably_unsent(&status) => {
-            (CallOutcome::Lost, AttemptResult::TryNext(unreachable_failure()))
+            (CallOutcome::Lost, AttemptResult::TryNext(unreachable_failure().into()))
         }
         // tonic's own timer ends a late call as `Cancelled`.
         Code::DeadlineExceeded | Code::Cancelled => (CallOutcome::TimedOut, timeout_result(effect)),
         _ => {
             let result = match effect {
-                CallEffect::Read => AttemptResult::TryNext(unreachable_failure()),
+                CallEffect::Read => AttemptResult::TryNext(unreachable_failure().into()),
                 CallEffect::Write => AttemptResult::Settled(Err(uncertain_failure())),
             };
             (CallOutcome::Lost, result)
@@ -284,20 +289,22 @@ fn classify_status<T>(status: Status, effect: CallEffect) -> (CallOutcome, Attem
 }
 
 /// Classifies a failure that the node itself returned.
-fn classify_failure<T>(failure: Failure, effect: CallEffect) -> AttemptResult<T> {
+fn classify_failure(failure: Failure, effect: CallEffect) -> AttemptResult {
     match (failure.kind, effect) {
         // The call provably had no effect. Another node of the domain may be able to answer.
         (ErrorKind::Unavailable | ErrorKind::Overloaded, _)
         | (ErrorKind::Broken | ErrorKind::Uncertain, CallEffect::Read) => {
-            AttemptResult::TryNext(failure)
+            AttemptResult::TryNext(failure.into())
         }
         _ => AttemptResult::Settled(Err(failure)),
     }
 }
 
-pub(crate) fn unknown_method() -> Failure {
+fn unknown_method() -> CodedFailure {
     let words = "no node that may answer this knows this request yet; upgrade the nodes. Nothing was stored";
-    Failure::new(ErrorKind::Unavailable, words).with_retry_after(UNAVAILABLE_RETRY_DELAY)
+    Failure::new(ErrorKind::Unavailable, words)
+        .with_retry_after(UNAVAILABLE_RETRY_DELAY)
+        .with_code(FailureCode::UnknownMethod)
 }
 
 #[cfg(test)]
@@ -326,7 +333,7 @@ mod tests {
             messages: vec![Bytes::new()],
         };
         let client = NodeClient::new(endpoint.connect_lazy());
-        client.call::<v1::ErasureReceipt>(erase, timeout).await.unwrap_err()
+        client.call(erase, timeout).await.unwrap_err()
     }
 
     /// Calls a node that takes the call, and then answers neither the call nor pings.
@@ -346,10 +353,10 @@ mod tests {
 
     /// Compares the outcome of a failed call, whether another node may be called, and the kind of failure.
     fn check(status: &Status, effect: CallEffect, expected: (CallOutcome, bool, ErrorKind)) {
-        let (outcome, result) = classify_status::<()>(status.clone(), effect);
+        let (outcome, result) = classify_status(status.clone(), effect);
         let (is_next, failure) = match result {
-            AttemptResult::TryNext(failure) => (true, failure),
-            AttemptResult::Settled(result) => (false, result.unwrap_err()),
+            AttemptResult::TryNext(failure) => (true, failure.into()),
+            AttemptResult::Settled(result) => (false, result.err().unwrap()),
         };
         assert_eq!((outcome, is_next, failure.kind), expected, "{effect:?} {status:?}");
     }

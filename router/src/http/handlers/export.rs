@@ -8,25 +8,26 @@ use axum::body::Body;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest;
+use bailiwick_proto::routes::{AnyAnswer as _, AnyRequest};
 use bailiwick_proto::v1;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 
 use super::HttpResult;
 use crate::admission::admitted_request::AdmittedRequest;
-use crate::http::api::HttpInput;
 use crate::http::response::to_json_response;
-use crate::http::sparse_json::write_without_nulls;
 use crate::state::RouterState;
 
 const EVENTS_PER_CHUNK: usize = 1000;
 /// The start of the list. It can't stand inside a JSON text, where quotes are escaped.
 const EVENTS_START: &[u8] = br#""events":["#;
 
+/// Builds the request for a later page.
+type PageRequestBuilder = Box<dyn Fn(String) -> Box<dyn AnyRequest> + Send + Sync>;
+
 /// The events that the client has yet to get.
-struct UnsentEvents<F> {
-    /// Builds the request for a later page.
-    to_request: F,
+struct UnsentEvents {
+    to_request: PageRequestBuilder,
     state: Arc<RouterState>,
     admitted: AdmittedRequest,
     page: std::vec::IntoIter<v1::Event>,
@@ -34,18 +35,19 @@ struct UnsentEvents<F> {
     separator: &'static str,
 }
 
-impl<R: CheckedRequest, F: Fn(String) -> R> UnsentEvents<F> {
+impl UnsentEvents {
     async fn write_chunk(mut self) -> Result<Option<(Bytes, Self)>, Failure> {
         while self.page.as_slice().is_empty() {
             let Some(page) = self.next_page.take() else { return Ok(None) };
             let request = (self.to_request)(page);
-            let answer: v1::ExportResponse = self.state.forward(&self.admitted, &request).await?;
+            let answer: v1::ExportResponse =
+                self.state.forward(&self.admitted, &*request).await?.downcast()?;
             (self.page, self.next_page) = (answer.events.into_iter(), answer.next_page);
         }
         let mut text = Vec::new();
         for event in self.page.by_ref().take(EVENTS_PER_CHUNK) {
             text.extend(std::mem::replace(&mut self.separator, ",").bytes());
-            text.extend(write_without_nulls(&event)?);
+            text.extend(event.to_json()?);
         }
         Ok(Some((text.into(), self)))
     }
@@ -55,12 +57,13 @@ impl RouterState {
     pub(super) async fn stream_export(
         self: &Arc<Self>,
         admitted: &AdmittedRequest,
-        input: HttpInput,
+        request: v1::ExportRequest,
     ) -> HttpResult {
-        let decisions_before = input.query.get_text("decisions_before");
-        let request = v1::ExportRequest { page: Some(String::new()), decisions_before };
+        let request = v1::ExportRequest { page: Some(String::new()), ..request };
         let first = self.export(admitted, &request).await?;
-        let to_request = |page| v1::ExportRequest { page: Some(page), decisions_before: None };
+        let to_request: PageRequestBuilder = Box::new(|page| {
+            Box::new(v1::ExportRequest { page: Some(page), decisions_before: None })
+        });
         self.join_pages(admitted, first, to_request).await
     }
 
@@ -69,16 +72,17 @@ impl RouterState {
         admitted: &AdmittedRequest,
         request: v1::DeskRequest,
     ) -> HttpResult {
-        let to_request = move |page| v1::DeskRequest { page: Some(page), ..request.clone() };
-        let first = self.forward(admitted, &to_request(String::new())).await?;
+        let to_request: PageRequestBuilder =
+            Box::new(move |page| Box::new(v1::DeskRequest { page: Some(page), ..request.clone() }));
+        let first = self.forward(admitted, &*to_request(String::new())).await?.downcast()?;
         self.join_pages(admitted, first, to_request).await
     }
 
-    async fn join_pages<R: CheckedRequest + 'static>(
+    async fn join_pages(
         self: &Arc<Self>,
         admitted: &AdmittedRequest,
         mut first: v1::ExportResponse,
-        to_request: impl Fn(String) -> R + Send + Sync + 'static,
+        to_request: PageRequestBuilder,
     ) -> HttpResult {
         if first.next_page.is_none() && first.events.len() <= EVENTS_PER_CHUNK {
             return to_json_response(&first);

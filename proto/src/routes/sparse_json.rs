@@ -3,9 +3,10 @@
 use std::cell::RefCell;
 use std::io::{self, Write};
 
-use bailiwick_proto::failure::Failure;
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
+
+use crate::failure::Failure;
 
 /// Room for a list of 20 with its reasons.
 const LIST_BYTES: usize = 16 << 10;
