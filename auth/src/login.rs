@@ -175,11 +175,14 @@ impl LoginClient {
         form.extend(parameters.get("resource").map(|resource| ("resource", resource.as_str())));
         let response = request.form(&form).send().await.map_err(|e| describe_silence(&url, &e))?;
         let (status, body) = (response.status(), read_body(response, &url).await?);
-        serde_json::from_slice(&body).ok().filter(|_| status.is_success()).ok_or_else(|| {
-            let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-            let error = answer.get("error").and_then(Value::as_str).unwrap_or(status.as_str());
-            format!("it grants no token ({error:.40})")
-        })
+        if status.is_success()
+            && let Ok(granted) = serde_json::from_slice(&body)
+        {
+            return Ok(granted);
+        }
+        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let error = answer.get("error").and_then(Value::as_str).unwrap_or(status.as_str());
+        Err(format!("it grants no token ({error:.40})"))
     }
 }
 

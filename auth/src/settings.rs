@@ -244,12 +244,8 @@ impl SectionReader {
         }
         if let Some(issuer) = &raw.issuer {
             // Beside a list of issuers, the file holds the keys of that list.
-            self.add_issuer(
-                "issuer",
-                issuer,
-                raw,
-                raw.jwks.clone().filter(|_| raw.issuers.is_empty()),
-            );
+            let jwks = if raw.issuers.is_empty() { raw.jwks.clone() } else { None };
+            self.add_issuer("issuer", issuer, raw, jwks);
         } else if raw.issuers.is_empty() {
             self.settings.own_clients = self.read_rules(raw, None).clients;
             let is_lost = raw.has_restrictions()

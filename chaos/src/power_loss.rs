@@ -80,7 +80,9 @@ pub(crate) async fn run_with_env(
     let binary = std::env::current_exe()?;
     let state = disk.mount_point().join("state");
     let mut settings = [&SETTINGS, more_settings].concat();
-    settings.extend(MOVE_SETTINGS.into_iter().filter(|_| args.moves));
+    if args.moves {
+        settings.extend(MOVE_SETTINGS);
+    }
     let start =
         || Cluster::start_with_state(&binary, ClusterMode::SingleProcess, &state, &settings);
     let (history, users) = (Arc::new(WriteHistory::default()), user_names(USER_COUNT));

@@ -23,8 +23,10 @@ fn list_codes(file: &PackFile) -> impl Iterator<Item = &Jurisdiction> {
 /// Returns the domain that is named like a country or a union: `de` for `EU-DE`, but none for `US-DE`.
 fn namesake_domain(canonical: &str) -> Option<DomainId> {
     let last: Jurisdiction = canonical.rsplit('-').next()?.parse().ok()?;
-    let domain = last.as_str().to_ascii_lowercase().parse().ok();
-    domain.filter(|_| last.to_canonical().as_str() == canonical)
+    if last.to_canonical().as_str() != canonical {
+        return None;
+    }
+    last.as_str().to_ascii_lowercase().parse().ok()
 }
 
 impl Ledger {

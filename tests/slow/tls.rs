@@ -55,7 +55,10 @@ async fn learn_bench_and_policy_reach_a_router_with_tls() {
         command.args(line.split(' ')).args(["--json", "--router", &address]);
         let done = command.current_dir(cluster.state_dir()).output().unwrap();
         let stderr = String::from_utf8_lossy(&done.stderr).into_owned();
-        serde_json::from_slice(&done.stdout).ok().filter(|_| done.status.success()).ok_or(stderr)
+        if !done.status.success() {
+            return Err(stderr);
+        }
+        serde_json::from_slice(&done.stdout).map_err(|_| stderr)
     };
     let trusted = "--ca-file public.pem --token-file token";
     let law = || async { run(&format!("policy status {trusted}")) };

@@ -175,8 +175,10 @@ impl FileHeader {
         let (start, _) = content.split_first_chunk::<START_BYTES>().ok_or_else(damaged)?;
         let [.., a, b, c, d] = *start;
         let length = u32::from_le_bytes([a, b, c, d]) as usize;
-        let head =
-            content.get(..length).filter(|_| length <= HEAD_BYTES_MAX).ok_or_else(damaged)?;
+        if length > HEAD_BYTES_MAX {
+            return Err(damaged());
+        }
+        let head = content.get(..length).ok_or_else(damaged)?;
         let (checked, crc) = head.split_last_chunk::<CRC_BYTES>().ok_or_else(damaged)?;
         if crc32fast::hash(checked) != u32::from_le_bytes(*crc) {
             return Err(damaged());

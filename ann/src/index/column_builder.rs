@@ -151,7 +151,8 @@ impl IndexSnapshot {
         let moved: Vec<Option<u32>> = (0u32..)
             .zip(frozen.row_map.rows())
             .map(|(slot, &row)| {
-                row_map.slot_of_row(row).filter(|_| self.generation.is_live_at(slot, self.sequence))
+                let new_slot = row_map.slot_of_row(row)?;
+                self.generation.is_live_at(slot, self.sequence).then_some(new_slot)
             })
             .collect();
         builders

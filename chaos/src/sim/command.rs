@@ -122,7 +122,7 @@ pub fn run_in_child(
 pub fn run(args: &SimArgs) -> Result<Vec<ScenarioReport>, ChaosError> {
     let runs = args.list_runs();
     let run_one = |(at, &(scenario, seed))| {
-        let trace = args.trace.as_ref().filter(|_| at + 1 == runs.len());
+        let trace = if at + 1 == runs.len() { args.trace.as_ref() } else { None };
         (scenario, seed, run_in_child(scenario, seed, trace, None))
     };
     let outcomes: Vec<_> = runs.par_iter().enumerate().with_max_len(1).map(run_one).collect();

@@ -33,9 +33,9 @@ pub fn parse_response<A: DeserializeOwned>(raw: &RawResponse) -> Result<A, Clien
         });
     }
     let to = raw.headers.get(header::LOCATION).and_then(|to| to.to_str().ok());
-    match to.filter(|_| raw.status.is_redirection()) {
-        Some(to) => Err(ClientError::Redirect { to: to.to_owned() }),
-        None => Err(ClientError::Failed { status: raw.status, failure: parse_failure(raw) }),
+    match to {
+        Some(to) if raw.status.is_redirection() => Err(ClientError::Redirect { to: to.to_owned() }),
+        _ => Err(ClientError::Failed { status: raw.status, failure: parse_failure(raw) }),
     }
 }
 

@@ -83,6 +83,7 @@ impl OperatorSession {
         } else {
             args.valid_minutes
         };
+        let contacts = self.list_contacts()?;
         let invitation = Invitation {
             format: FORMAT,
             credentials: Some(folder.load_root()?.create_credentials(
@@ -95,12 +96,11 @@ impl OperatorSession {
                 .to_entries()
                 .into_iter()
                 .find(|entry| entry.domain == folder.domain.as_str()),
-            contacts: self
-                .list_contacts()?
-                .iter()
-                .filter(|_| !is_first)
-                .map(ToString::to_string)
-                .collect(),
+            contacts: if is_first {
+                Vec::new()
+            } else {
+                contacts.iter().map(ToString::to_string).collect()
+            },
             settings,
             jwks,
             host: args.host.clone().unwrap_or_default(),

@@ -35,14 +35,13 @@ impl OperatorSession {
         survey.require_holders()?;
         for group in &survey.status.groups {
             let Some(leaving) = self.find_member(group, name) else { continue };
+            if leaving.role != "voter" {
+                continue;
+            }
             let voters = || group.members.iter().filter(|member| member.role == "voter");
             let silent = Vec::from_iter(voters().filter(|member| member.last_index.is_none()));
             let is_alive = leaving.last_index.is_some();
-            let Some(other) = silent
-                .iter()
-                .find(|member| ***member != *leaving)
-                .filter(|_| leaving.role == "voter")
-            else {
+            let Some(other) = silent.iter().find(|member| ***member != *leaving) else {
                 continue;
             };
             if (silent.len() + usize::from(is_alive)) * 2 >= voters().count() {

@@ -47,7 +47,7 @@ impl OperatorSession {
                     .iter()
                     .flat_map(|group| &group.members)
                     .any(|it| format!("{}/{}", it.domain(), it.node) == full);
-            let node = full.parse().ok().filter(|_| is_known);
+            let node = if is_known { full.parse().ok() } else { None };
             node.ok_or_else(|| {
                 OperationError::refused(format!("--lost: the cluster has no node {full}"))
             })

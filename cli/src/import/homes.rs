@@ -61,9 +61,8 @@ impl HomeDirectory {
     ) -> Result<(&String, &RetryingClient), String> {
         let domain = match home {
             Some(home) => self.domains.get(home).ok_or("the cluster has no pack for this home")?,
-            None => {
-                self.routers.keys().next().filter(|_| self.routers.len() == 1).ok_or("no home")?
-            }
+            None if self.routers.len() > 1 => return Err("no home".into()),
+            None => self.routers.keys().next().ok_or("no home")?,
         };
         self.routers.get_key_value(domain).ok_or_else(|| {
             format!("the home is in the domain `{domain}`; that needs nodes there, and a --token")

@@ -132,11 +132,11 @@ impl ResidencyAudit {
             let others = self.people.iter().filter(|it| it.probe.domain != own.probe.domain);
             let request = v1::ResidencyRequest {
                 probes: others.clone().map(|it| it.probe.probe.clone()).collect(),
-                leaked_markers: others
-                    .clone()
-                    .filter(|_| leaks)
-                    .map(|it| it.probe.marker.clone())
-                    .collect(),
+                leaked_markers: if leaks {
+                    others.clone().map(|it| it.probe.marker.clone()).collect()
+                } else {
+                    Vec::new()
+                },
                 search,
             };
             let found: v1::ResidencyFindings =

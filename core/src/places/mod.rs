@@ -126,9 +126,9 @@ pub fn name_place_code(code: &str) -> Option<String> {
 /// Returns the codes of the members of `EU`, of the states of `US` or of the provinces of `CA`.
 #[must_use]
 pub fn list_parts(whole: &str) -> BTreeSet<String> {
-    let members = EU_MEMBERS.into_iter().filter(|_| whole == "EU");
+    let members: &[&str] = if whole == "EU" { &EU_MEMBERS } else { &[] };
     let states = list_states(whole).iter().map(|(_, code)| *code);
-    members.chain(states).map(|part| format!("{whole}-{part}")).collect()
+    members.iter().copied().chain(states).map(|part| format!("{whole}-{part}")).collect()
 }
 
 /// Returns the jurisdiction of a country (ISO 3166-1 alpha-2, or empty) and a region in free text.

@@ -43,7 +43,7 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
         read_reason,
         (variant == AlgorithmVariant::Silent && terms.has_hours_rule)
             .then_some(ReasonCode::QuietHours),
-        store_reason.filter(|_| storable_signals.contains(Signal::Behavior)),
+        if storable_signals.contains(Signal::Behavior) { store_reason } else { None },
     ];
     Decision {
         granted_signals,
@@ -195,7 +195,8 @@ fn place_linked_event<'a>(
     home_status: HomeStatus,
 ) -> (EventPlacement, Option<ReasonCode>) {
     let allowed = |place: &'a JurisdictionRules| {
-        place.domain.as_ref().filter(|_| law.home.can_reach(place) && law.location.can_reach(place))
+        let domain = place.domain.as_ref()?;
+        (law.home.can_reach(place) && law.location.can_reach(place)).then_some(domain)
     };
     match (allowed(&law.home), home_status, allowed(&law.location)) {
         (Some(home), HomeStatus::Reachable, _) => (EventPlacement::Linked(home.clone()), None),

@@ -170,7 +170,7 @@ impl std::str::FromStr for LocalHour {
     type Err = ParseEnumError;
 
     fn from_str(text: &str) -> Result<Self, ParseEnumError> {
-        let hour = text.parse().ok().filter(|_| !text.starts_with('+')).and_then(Self::new);
+        let hour = if text.starts_with('+') { None } else { text.parse().ok().and_then(Self::new) };
         hour.or((text == "unknown").then_some(Self::UNKNOWN)).ok_or_else(|| ParseEnumError {
             field: "local_hour",
             value: text.chars().take(40).collect(),

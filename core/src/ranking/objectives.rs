@@ -341,12 +341,11 @@ impl<'a> PartialSlate<'a> {
 
     /// Returns whether the item's creator is still below the limit.
     pub(super) fn has_creator_room(&self, row: RowId) -> bool {
+        if self.active_objectives == ActiveObjectives::Nothing {
+            return true;
+        }
         let taken = |creator| self.creators.0.get(creator).copied().unwrap_or_default();
-        let creator = self
-            .objective_scorer
-            .item_features(row)
-            .creator
-            .filter(|_| self.active_objectives != ActiveObjectives::Nothing);
+        let creator = self.objective_scorer.item_features(row).creator;
         creator.is_none_or(|creator| taken(creator) < self.objective_scorer.creator_items_max)
     }
 }

@@ -30,9 +30,11 @@ impl ItemSketch {
     /// Estimates the number of items.
     #[must_use]
     pub fn count_items(&self) -> f64 {
-        match self.0.last().filter(|_| self.0.len() >= KEPT_HASHES) {
-            Some(last) => (self.0.len() - 1) as f64 * f64::from(u32::MAX) / f64::from(*last),
-            None => self.0.len() as f64,
+        match self.0.last() {
+            Some(last) if self.0.len() >= KEPT_HASHES => {
+                (self.0.len() - 1) as f64 * f64::from(u32::MAX) / f64::from(*last)
+            }
+            _ => self.0.len() as f64,
         }
     }
 }

@@ -69,15 +69,15 @@ fn print_example(
     let age = example.age_band.parse::<AgeBand>().unwrap_or(AgeBand::Unknown);
     let token = tokens.mint_user_token(&example.subject, &example.home, age)?;
     print_line(&format!("\n# {} ({})", example.who, example.home));
-    match find_nearest_router(plan, example).filter(|_| command) {
-        Some(router) => {
+    match find_nearest_router(plan, example) {
+        Some(router) if command => {
             let gpc = if example.home.as_str() == "US-CA" { " -H 'Sec-GPC: 1'" } else { "" };
             print_line(&format!(
                 "curl -s {}/v1/recommendations{gpc} -H 'Authorization: Bearer {token}' -d '{{\"limit\": 5}}'",
                 router.url()
             ));
         }
-        None => print_line(&token),
+        _ => print_line(&token),
     }
     Ok(())
 }

@@ -52,8 +52,10 @@ impl ColumnMap {
         options: &ReadOptions,
         notes: &mut Vec<String>,
     ) -> Result<(), ReadError> {
-        let first = self.columns_of(Person).first().filter(|_| !options.is_chosen(Person));
-        let Some(&first) = first else { return Ok(()) };
+        if options.is_chosen(Person) {
+            return Ok(());
+        }
+        let Some(&first) = self.columns_of(Person).first() else { return Ok(()) };
         let (name, rivals) = (table.column_name(first), self.list_rival_people(table));
         let buyer = rivals.iter().copied().find(|rival| {
             let own = table.column_name(*rival);
@@ -77,7 +79,8 @@ impl ColumnMap {
                 let other = table.column_name(buyer).to_owned();
                 return Err(ReadError::AmbiguousPerson { one: name.to_owned(), other });
             }
-            _ => rivals.first().copied().filter(|_| is_empty),
+            _ if is_empty => rivals.first().copied(),
+            _ => None,
         };
         if let Some(better) = better {
             let reason = if is_empty { "is empty" } else { "names the shop's staff" };

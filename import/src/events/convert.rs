@@ -83,7 +83,8 @@ impl<'a> EventConverter<'a> {
         }
         let is_priced = kind == "purchase" && items.len() == 1;
         let amount = if is_priced { self.read_amount(line, cells) } else { LineAmount::default() };
-        let title = layout.columns.read_cells(cells, Title).next().filter(|_| items.len() == 1);
+        let title =
+            if items.len() == 1 { layout.columns.read_cells(cells, Title).next() } else { None };
         let text = |role| self.read_value(cells, role).map(str::to_owned);
         let build = |written: &str| {
             let item = layout
@@ -128,7 +129,8 @@ impl<'a> EventConverter<'a> {
     ) -> Result<Option<&'static str>, String> {
         let is_return =
             || self.read_value(cells, Quantity).and_then(is_positive_count) == Some(false);
-        match self.find_undone_state(cells).filter(|_| kind != "rate") {
+        match self.find_undone_state(cells) {
+            _ if kind == "rate" => Ok(None),
             Some(state) if kind != "purchase" => Err(format!("the order was {state}")),
             None if kind == "purchase" && is_return() => {
                 Err("a return: the quantity is not above 0".to_owned())
@@ -199,7 +201,8 @@ impl<'a> EventConverter<'a> {
     fn find_undone_state(&self, cells: &StringRecord) -> Option<&'static str> {
         let has_own =
             self.read_value(cells, Status).or(self.read_value(cells, Cancelled)).is_some();
-        self.find_own_undone_state(cells).or(self.order.undone_state.filter(|_| !has_own))
+        let inherited = if has_own { None } else { self.order.undone_state };
+        self.find_own_undone_state(cells).or(inherited)
     }
 
     fn find_own_undone_state(&self, cells: &StringRecord) -> Option<&'static str> {

@@ -132,8 +132,10 @@ impl EventLayout {
 
     pub(super) fn parse_row_time(&self, text: &str, cells: &StringRecord) -> Option<WrittenTime> {
         let as_seconds = || {
-            jiff::Timestamp::from_second(text.parse().ok().filter(|_| self.options.is_literal)?)
-                .ok()
+            if !self.options.is_literal {
+                return None;
+            }
+            jiff::Timestamp::from_second(text.parse().ok()?).ok()
         };
         let time = parse_time(text).or_else(|| as_seconds().map(WrittenTime::Instant))?;
         self.columns.read_value(cells, Clock).map_or(Some(time), |clock| time.with_clock(clock))
@@ -142,14 +144,11 @@ impl EventLayout {
 
 /// Adds the roles that a name alone does not tell.
 fn add_unnamed_roles(table: &Table, is_native: bool, columns: &mut ColumnMap) {
+    if table.naming == ColumnNaming::Numbers {
+        return;
+    }
     let is_shopify = table.names.iter().any(|name| fold_text(name) == "lineitemname");
-    for (column, name) in table
-        .names
-        .iter()
-        .map(fold_text)
-        .enumerate()
-        .filter(|_| table.naming != ColumnNaming::Numbers)
-    {
+    for (column, name) in table.names.iter().map(fold_text).enumerate() {
         let has_part = |parts: &str| parts.split(' ').any(|part| name.contains(part));
         let has_dates = || {
             table

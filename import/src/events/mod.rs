@@ -187,10 +187,10 @@ impl EventFile {
             let events = events.unwrap_or_default();
             if let Some(state) = events.first().and_then(|event| event.undone_state) {
                 summary.reported.add_row(line, &format!("the order was {state}"));
-                return events
-                    .into_iter()
-                    .filter(|_| self.layout.options.gives_undone)
-                    .try_for_each(&mut visit);
+                if !self.layout.options.gives_undone {
+                    return ControlFlow::Continue(());
+                }
+                return events.into_iter().try_for_each(&mut visit);
             }
             events.into_iter().try_for_each(|event| {
                 summary.events += 1;

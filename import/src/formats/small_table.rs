@@ -111,12 +111,12 @@ impl RowCollector {
     }
 
     fn into_table(self, header: Vec<String>) -> Result<SmallTable, ReadError> {
-        match self.rows.last().filter(|_| !self.has_room()) {
-            Some((line, _)) => Err(ReadError::TooLarge {
+        match self.rows.last() {
+            Some((line, _)) if !self.has_room() => Err(ReadError::TooLarge {
                 place: format!("the table up to line {line}"),
                 problem: "takes more than 64 MiB: divide it into several files",
             }),
-            None => Ok(SmallTable { header, rows: self.rows }),
+            _ => Ok(SmallTable { header, rows: self.rows }),
         }
     }
 }

@@ -80,7 +80,7 @@ impl ItemLayout {
         if row_type.as_ref().is_some_and(|own| !has_word("variant sku", own)) {
             return Ok(RowFacts { number, parent, image, ..RowFacts::default() });
         }
-        let group = find_other(Group).filter(|_| parent.is_none());
+        let group = if parent.is_none() { find_other(Group) } else { None };
         if row_type.is_none() {
             *product = own_id.as_ref().ok().map(|id| (*id).to_owned());
         }
@@ -194,9 +194,10 @@ impl ItemLayout {
                     .iter()
                     .any(|role| self.columns.columns_of(*role).contains(&column))
             };
-            let Some(name) = name.strip_prefix(ATTRIBUTE_PREFIX).filter(|_| !is_offer()) else {
+            let Some(name) = name.strip_prefix(ATTRIBUTE_PREFIX) else { continue };
+            if is_offer() {
                 continue;
-            };
+            }
             let value = if cell.contains(LIST_SEPARATOR) {
                 ItemValue::Texts(cell.split(LIST_SEPARATOR).map(str::to_owned).collect())
             } else {

@@ -110,12 +110,9 @@ impl ItemLayout {
             let mut attributes = BTreeMap::new();
             if is_about_skus || (2..=DESCRIBED_SKUS_MAX).contains(&offers.len()) {
                 attributes = collect_options([offer].into_iter());
-                attributes.extend(
-                    offer
-                        .price
-                        .filter(|_| has_prices)
-                        .map(|own| ("price".to_owned(), Some(ItemValue::Number(own)))),
-                );
+                if has_prices && let Some(own) = offer.price {
+                    attributes.extend([("price".to_owned(), Some(ItemValue::Number(own)))]);
+                }
             }
             let own =
                 item.skus.entry(sku.clone()).or_insert(SkuRow { available: None, attributes });

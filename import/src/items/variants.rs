@@ -22,11 +22,10 @@ impl VariantIndex {
     /// Returns the item that an id stands for. `is_sku` says that the id is known to be a SKU.
     #[must_use]
     pub fn find_item(&self, id: &str, is_sku: bool) -> Option<&str> {
-        self.ambiguous_skus
-            .get(id)
-            .filter(|_| is_sku)
-            .or_else(|| self.aliases.get(id))
-            .map(String::as_str)
+        if is_sku && let Some(item) = self.ambiguous_skus.get(id) {
+            return Some(item);
+        }
+        self.aliases.get(id).map(String::as_str)
     }
 }
 
@@ -136,7 +135,10 @@ impl ProductGroup {
 
     /// Returns the product's own SKU, if only its variants can be bought.
     pub(super) fn parent_sku(&self) -> Option<&String> {
-        self.own_offers.first().filter(|_| !self.variant_offers.is_empty())?.sku.as_ref()
+        if self.variant_offers.is_empty() {
+            return None;
+        }
+        self.own_offers.first()?.sku.as_ref()
     }
 }
 

@@ -53,11 +53,11 @@ impl TextReader {
                 "a zip archive, a spreadsheet or Parquet: unpack it, or save it as CSV",
             ));
         }
-        let detected = detect_encoding(&bytes.start).filter(|_| encoding.is_none());
+        let detected = if encoding.is_none() { detect_encoding(&bytes.start) } else { None };
         // Editors convert from Windows-1252 to UTF-8 without changing the declaration.
         let is_legacy = detected == Some(WINDOWS_1252);
         let source = DecodeReaderBytesBuilder::new()
-            .encoding(encoding.or(detected.filter(|_| !is_legacy)))
+            .encoding(if is_legacy { None } else { encoding.or(detected) })
             .bom_override(true)
             .utf8_passthru(true)
             .strip_bom(true)
@@ -156,7 +156,8 @@ impl TextReader {
 
     fn append_text(&mut self, text: &str) {
         for part in text.split_inclusive('\r') {
-            let part = part.strip_prefix('\n').filter(|_| self.ended_with_cr).unwrap_or(part);
+            let part =
+                if self.ended_with_cr { part.strip_prefix('\n').unwrap_or(part) } else { part };
             self.ended_with_cr = part.ends_with('\r');
             self.chunk.extend_from_slice(part.trim_end_matches('\r').as_bytes());
             self.chunk.extend(self.ended_with_cr.then_some(b'\n'));

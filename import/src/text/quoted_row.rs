@@ -64,13 +64,13 @@ fn read_quoted<'a>(text: &'a str, escape: char, value: &mut String) -> Option<&'
     let mut rest = text.chars();
     while let Some(character) = rest.next() {
         let next = rest.clone().next().filter(|next| *next == '"' || *next == escape);
-        match next.filter(|_| character == escape) {
-            Some(escaped) => {
+        match next {
+            Some(escaped) if character == escape => {
                 value.push(escaped);
                 rest.next();
             }
-            None if character == '"' => return Some(rest.as_str()),
-            None => value.push(character),
+            _ if character == '"' => return Some(rest.as_str()),
+            _ => value.push(character),
         }
     }
     None

@@ -68,7 +68,8 @@ impl IdParser {
             _ if has_exponent(id) => {
                 "is lost: a spreadsheet rounded it to a form like 1.23E+11; export the column as text"
             }
-            _ => return Ok(strip_zero_fraction(id).filter(|_| self.has_floats).unwrap_or(id)),
+            _ if self.has_floats => return Ok(strip_zero_fraction(id).unwrap_or(id)),
+            _ => return Ok(id),
         };
         Err(format!("the {role} id {problem}"))
     }

@@ -41,8 +41,8 @@ pub(crate) fn parse_price(text: &str) -> Option<Price> {
     let point =
         if is_ambiguous || (fraction.len() == 3 && whole.contains(mark)) { "" } else { "." };
     let is_grouped = whole.split(['.', ',']).skip(1).all(|group| (2..=3).contains(&group.len()));
-    let amount = format!("{}{point}{fraction}", whole.replace(['.', ','], "")).parse().ok();
-    Some(Price { amount: amount.filter(|_| is_grouped)?, is_ambiguous })
+    let amount = format!("{}{point}{fraction}", whole.replace(['.', ','], "")).parse().ok()?;
+    is_grouped.then_some(Price { amount, is_ambiguous })
 }
 
 /// Parses `4,5`, `4 stars`, `4/5` or `★★★★☆`.
@@ -52,12 +52,9 @@ pub(crate) fn parse_rating(text: &str) -> Option<f64> {
             return Some(text.matches('★').count() as f64);
         }
         let (number, unit) = text.split_once([' ', '/'])?;
-        parse_number(number).filter(|_| {
-            has_word(
-                "5 star stars stern sterne etoiles estrellas outof5 outof5stars von5",
-                &fold_text(unit),
-            )
-        })
+        let stars = parse_number(number)?;
+        let units = "5 star stars stern sterne etoiles estrellas outof5 outof5stars von5";
+        has_word(units, &fold_text(unit)).then_some(stars)
     })
 }
 

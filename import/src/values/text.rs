@@ -95,7 +95,8 @@ pub(crate) fn to_plain_line(text: &str, bytes_max: usize) -> String {
             .next()
             .unwrap_or_default()
             .to_lowercase();
-        match part.split_once('>').filter(|_| has_word(HTML_TAGS, &name)) {
+        let tag = if has_word(HTML_TAGS, &name) { part.split_once('>') } else { None };
+        match tag {
             Some((_, rest)) if has_word("br p div li td th h1 h2 h3 h4", &name) => {
                 bare.extend([" ", rest])
             }

@@ -254,7 +254,10 @@ fn parse_offset(word: &str) -> Option<Offset> {
         return Offset::from_hours(*hours).ok();
     }
     let signed = word.trim_start_matches("GMT").trim_start_matches("UTC").replace(':', "");
-    let number = i32::from(signed.parse::<i16>().ok().filter(|_| signed.starts_with(['+', '-']))?);
+    if !signed.starts_with(['+', '-']) {
+        return None;
+    }
+    let number = i32::from(signed.parse::<i16>().ok()?);
     let minutes = if signed.len() <= 3 { number * 60 } else { number / 100 * 60 + number % 100 };
     Offset::from_seconds(minutes * 60).ok()
 }

@@ -103,18 +103,19 @@ pub fn parse_age_band(text: &str) -> Option<&'static str> {
         return Some("unknown");
     }
     let (lowest, rest) = text.split_once(['-', '–', '+']).unwrap_or((text, ""));
-    Some(
-        match parse_number(lowest).filter(|_| rest.is_empty() || parse_number(rest).is_some())? {
-            0.0..12.0 => "0-11",
-            12.0..13.0 => "12",
-            13.0..14.0 => "13",
-            14.0..15.0 => "14",
-            15.0..16.0 => "15",
-            16.0..18.0 => "16-17",
-            18.0..120.0 => "18+",
-            _ => "unknown",
-        },
-    )
+    if !rest.is_empty() && parse_number(rest).is_none() {
+        return None;
+    }
+    Some(match parse_number(lowest)? {
+        0.0..12.0 => "0-11",
+        12.0..13.0 => "12",
+        13.0..14.0 => "13",
+        14.0..15.0 => "14",
+        15.0..16.0 => "15",
+        16.0..18.0 => "16-17",
+        18.0..120.0 => "18+",
+        _ => "unknown",
+    })
 }
 
 /// Returns the code of `de`, `pt_BR` or `German`.

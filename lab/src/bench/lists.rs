@@ -63,9 +63,11 @@ impl ListsArgs {
                 .min(self.items as usize / 2);
             let (mut taken, mut items) = (BTreeSet::new(), Vec::new());
             while items.len() < length {
-                let item = match items.last().filter(|_| rng.next_index(2) == 0) {
-                    Some(before) => (before + 1 + rng.next_index(20) as u32) % self.items,
-                    None => f64::from(self.items).powf(rng.next_f64()) as u32 - 1,
+                let item = match items.last() {
+                    Some(before) if rng.next_index(2) == 0 => {
+                        (before + 1 + rng.next_index(20) as u32) % self.items
+                    }
+                    _ => f64::from(self.items).powf(rng.next_f64()) as u32 - 1,
                 };
                 items.extend(taken.insert(item).then_some(item));
             }

@@ -122,9 +122,10 @@ impl<'a> ModelVariant<'a> {
                 .get(seen.len().saturating_sub(self.history_items_max)..)
                 .unwrap_or_default(),
             seen,
-            neighbors: neighbors
-                .filter(|_| self.parts != ScoreParts::Vectors)
-                .map(|lists| (lists, &*self.model.texts)),
+            neighbors: match self.parts {
+                ScoreParts::Vectors => None,
+                _ => neighbors.map(|lists| (lists, &*self.model.texts)),
+            },
         }
     }
 }

@@ -243,8 +243,8 @@ impl LearningLaw<'_> {
     fn can_reach(&self, place: &Jurisdiction, domain: &DomainId, epsilon: Option<f64>) -> bool {
         let is_within_bound = |epsilon: f64| {
             let law = self.packs.resolve_law(place, place, self.day);
-            let bound = law.policy.limits.dp_epsilon_max.filter(|_| !law.jurisdiction_unknown);
-            bound.is_some_and(|bound| epsilon <= bound.get())
+            let bound = law.policy.limits.dp_epsilon_max;
+            !law.jurisdiction_unknown && bound.is_some_and(|bound| epsilon <= bound.get())
         };
         self.packs.resolve_place(place, self.day).reach.contains(domain)
             || epsilon.is_some_and(is_within_bound)

@@ -54,8 +54,12 @@ impl<'a> CatalogScorer<'a> {
     #[must_use]
     pub fn score_users(&self, users: &[UserItems<'_>]) -> Vec<Vec<f32>> {
         let pool = |user: &UserItems<'_>| {
-            let taken = user.newest_first().filter(|_| self.weights.embedding > 0.0);
-            SimilarityScorer::with_spectral_weight(self.model, taken, self.weights.spectral)
+            if self.weights.embedding > 0.0 {
+                let taken = user.newest_first();
+                SimilarityScorer::with_spectral_weight(self.model, taken, self.weights.spectral)
+            } else {
+                None
+            }
         };
         let scorers: Vec<_> = users.iter().map(pool).collect();
         let queries = scorers.iter().flatten().flat_map(SimilarityScorer::query_vector);

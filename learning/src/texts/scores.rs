@@ -176,8 +176,8 @@ impl TextScores<'_> {
     }
 
     fn list_common(&self, item: u32) -> impl Iterator<Item = &FeatureShare> {
-        let own = self.index.items.get(item as usize).filter(|_| !self.sums.common.is_empty());
         let TextSums { common, common_places, .. } = &*self.sums;
+        let own = if common.is_empty() { None } else { self.index.items.get(item as usize) };
         let features = own.map_or(&[][..], |own| &own.features);
         features.iter().filter_map(|feature| common_places.find_share(common, *feature))
     }

@@ -39,8 +39,9 @@ impl TrainingRound {
             let found = (people.item_count(), dimensions);
             return Err(LearningError::ShapeMismatch { found, expected: (items, dimensions) });
         }
-        let holdout = self.holdout.as_ref().filter(|_| self.task == RoundTask::WeightSearch);
-        if let Some(holdout) = holdout {
+        if self.task == RoundTask::WeightSearch
+            && let Some(holdout) = self.holdout.as_ref()
+        {
             let user_indices = groups.into_iter().flat_map(ExampleGroup::user_indices).copied();
             let user_indices: Vec<usize> = user_indices.collect();
             return Ok(weight_trial::evaluate_weights(people, holdout, model, &user_indices));

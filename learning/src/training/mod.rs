@@ -298,7 +298,10 @@ impl TrainingRun {
             )
         };
         // The weight search already joined both parts, so joining them can't fail now.
-        let joined = self.spectrum.filter(|_| weights.spectral > 0.0).and_then(|s| join(s).ok());
+        let joined = match self.spectrum {
+            Some(spectrum) if weights.spectral > 0.0 => join(spectrum).ok(),
+            _ => None,
+        };
         let model = joined.unwrap_or(self.model).with_score_weights(weights);
         model.without_items(|item| match &self.history_sum {
             Some(sum) => !exceeds_noise(sum.row(item as usize).unwrap_or_default(), noise),

@@ -85,7 +85,7 @@ impl TrainingSchedule {
     /// The holdout of the round after `done` rounds. `None` after the weight search.
     pub(crate) fn holdout_of_round(&self, done: u32) -> Option<HoldoutSplit> {
         let search_round = self.spectral_start?.saturating_add(SPECTRAL_ROUNDS_BEFORE_SEARCH);
-        Some(self.holdout).filter(|_| done <= search_round)
+        (done <= search_round).then_some(self.holdout)
     }
 
     /// Number of finished contrastive rounds, and of all contrastive rounds.

@@ -233,7 +233,8 @@ impl Ledger {
 }
 
 fn review_due(draft: &DraftRecord) -> Option<UnixMillis> {
-    draft.starts_at.filter(|_| draft.needs_review()).map(|start| start.plus_ms(REVIEW_MS))
+    let start = draft.starts_at?;
+    draft.needs_review().then(|| start.plus_ms(REVIEW_MS))
 }
 
 fn describe_step(step: &SignedStep) -> v1::PolicyStep {

@@ -181,7 +181,7 @@ impl KnownUser {
     fn take_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
         let own = &mut self.choices;
         // The merge of a move brings its own times, which may be older than a departure.
-        let left_at = own.left_at.filter(|_| patch.merged.is_none());
+        let left_at = if patch.merged.is_none() { own.left_at } else { None };
         if patch.asked_at < own.asked_at || Some(patch.asked_at) < left_at {
             return Err(CommandRefusal::too_late());
         }
@@ -195,8 +195,8 @@ impl KnownUser {
         if let Some(toggle) = patch.toggle {
             (own.toggle, own.answered_at.toggle) = (toggle, patch.asked_at);
         }
-        (own.answered_at, own.left_at) =
-            patch.merged.unwrap_or((own.answered_at, left_at.filter(|_| !patch.has_permission())));
+        let left_at = if patch.has_permission() { None } else { left_at };
+        (own.answered_at, own.left_at) = patch.merged.unwrap_or((own.answered_at, left_at));
         Ok(())
     }
 

@@ -163,7 +163,8 @@ impl DomainHistories {
             let person = person.get_local(local_domain)?;
             if permits(person) {
                 let find_number = |item: &ItemId| {
-                    numbering.number_of(item).filter(|_| permits_item(person, item))
+                    let number = numbering.number_of(item)?;
+                    permits_item(person, item).then_some(number)
                 };
                 let (times, items): (_, Vec<_>) =
                     liked_items(&person.profile, user_tag(&key), find_number).into_iter().unzip();

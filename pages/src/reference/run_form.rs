@@ -37,13 +37,14 @@ fn render_parameter(parameter: &Value) -> Markup {
     let is_required = parameter.get("required") == Some(&Value::Bool(true));
     let is_reserved = name.starts_with("Sec-");
     let example = format_example(parameter);
+    let value = if is_required { example.as_ref() } else { None };
     html! {
         .parameter {
             label {
                 (name)
                 input type="text" data-name=(name) data-in=(text_at(parameter, "/in"))
                     required[is_required] disabled[is_reserved]
-                    value=[example.as_ref().filter(|_| is_required)] placeholder=[&example];
+                    value=[value] placeholder=[&example];
             }
             (render_paragraphs(text_at(parameter, "/description")))
             @if is_reserved { p { "Only the browser itself can set this header." } }

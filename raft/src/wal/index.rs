@@ -193,9 +193,10 @@ impl LogIndexMap {
         name: &str,
         range: Range<u64>,
     ) -> Vec<(LogPosition, IndexedEntry)> {
-        let Some(group) = self.groups.get(name).filter(|_| range.start < range.end) else {
+        if range.is_empty() {
             return Vec::new();
-        };
+        }
+        let Some(group) = self.groups.get(name) else { return Vec::new() };
         let entries = group.entries.range(range);
         entries
             .map(|(i, entry)| (LogPosition { term: entry.term, index: *i }, entry.clone()))

@@ -33,8 +33,8 @@ pub async fn check(
             };
             let ids = export.events.into_iter().map(|event| event.id);
             let (old, ids): (Vec<_>, Vec<_>) = ids.partition(|id| id.ends_with(OLD_SUFFIX));
-            let kept =
-                old.first().filter(|_| expects_expiry).map(|id| format!("{user}: {id} is kept"));
+            let overdue = if expects_expiry { old.first() } else { None };
+            let kept = overdue.map(|id| format!("{user}: {id} is kept"));
             let lost = survives::find_lost_events(
                 user,
                 writes,

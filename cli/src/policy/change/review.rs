@@ -49,7 +49,10 @@ fn find_signed_action(log: &v1::LawLog, id: &str) -> Option<StaffAction> {
     log.entries.iter().find_map(|entry| {
         let is_wanted =
             StaffStatement::derive_id(entry.statement(), &entry.key().parse().ok()?) == id;
-        Some(StaffStatement::parse(entry.statement()).ok().filter(|_| is_wanted)?.action)
+        if !is_wanted {
+            return None;
+        }
+        Some(StaffStatement::parse(entry.statement()).ok()?.action)
     })
 }
 
@@ -110,7 +113,8 @@ async fn compare_with_base(
     };
     let own = match &draft.source {
         Some(source) => source.clone(),
-        None => fetch_source(draft.version.filter(|_| draft.state == "submitted")).await?,
+        None if draft.state == "submitted" => fetch_source(draft.version).await?,
+        None => fetch_source(None).await?,
     };
     let Ok(file) = PackFile::parse(&own) else { return Ok(Vec::new()) };
     let base = fetch_source(find_base_version(&client.status.packs, &file)).await?;

@@ -220,7 +220,7 @@ impl<'a> RowReader<'a> {
 }
 
 fn parse_days(text: &str, has_patterns: bool) -> Result<DayChoice, String> {
-    let first = text.strip_suffix("..").filter(|_| has_patterns);
+    let first = if has_patterns { text.strip_suffix("..") } else { None };
     let written = first.unwrap_or(text);
     let day = written
         .parse::<Date>()

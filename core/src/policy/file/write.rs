@@ -16,13 +16,14 @@ impl PackFile {
             let (cite, status) = (quote(&age.source.cite), quote(age.source.status));
             format!("{{ years = {}{lowest}, cite = {cite}, status = {status} }}", age.years)
         });
+        let own_domain = if self.parent().is_none() { self.domain() } else { None };
         let mut parts = vec![
             line("schema", Some(2)),
             line("pack", Some(quote(self.pack().to_capitals()))),
             line("version", Some(self.version())),
             line("title", Some(quote(self.title()))),
             line("inherits", self.parent().map(Jurisdiction::to_capitals).map(quote)),
-            line("domain", self.domain().filter(|_| self.parent().is_none()).map(quote)),
+            line("domain", own_domain.map(quote)),
             line("codes", (!codes.is_empty()).then(|| list(codes))),
             line("effective_from", Some(self.effective_from())),
             line("review_by", self.review_by()),

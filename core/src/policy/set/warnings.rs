@@ -27,7 +27,9 @@ impl PackSet {
                 let has_successor = end.is_some_and(|end| {
                     self.timelines.iter().all(|timeline| !timeline.is_in_force(file, end))
                 });
-                notes.extend(check_review(file, day).filter(|_| !has_successor));
+                if !has_successor {
+                    notes.extend(check_review(file, day));
+                }
                 notes.extend(file.transfers().iter().filter_map(|transfer| {
                     let ended = transfer.until.filter(|last| *last < day)?.to_string();
                     Some(WarningKind::TransferEnded { domains: transfer.to.to_string(), ended })

@@ -40,8 +40,8 @@ pub fn explain_decision(law: &ApplicableLaw, decision: &Decision) -> [DecisionSt
         places.iter().flat_map(|place| place.files()).flat_map(|file| file.describe_transfers());
     let has_stored_signal =
         !decision.trace.storable_signals.intersection(SignalSet::STORED).is_empty();
-    let transfers: Vec<_> =
-        transfers.filter(|_| has_stored_signal && law.home.domain != law.location.domain).collect();
+    let is_transferred = has_stored_signal && law.home.domain != law.location.domain;
+    let transfers: Vec<_> = if is_transferred { transfers.collect() } else { Vec::new() };
     let verdict = if decision.trace.is_basis_met { "yes" } else { "no" };
     let basis = format!(
         "{verdict}: {}, and the consent is `{}`",

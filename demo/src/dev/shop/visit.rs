@@ -36,9 +36,10 @@ impl<'a> ShopVisit<'a> {
         form: &FormFields,
     ) -> Result<Self, ShopError> {
         let content = shop.content.get().ok_or(ShopError::Starting)?;
-        let choice =
-            |name| form.get(name).or(query.get(name).filter(|_| form.get("person").is_none()));
-        let customer = query.get("customer").filter(|_| form.get("person").is_none());
+        let keeps_person = form.get("person").is_none();
+        let from_query = |name: &str| if keeps_person { query.get(name) } else { None };
+        let choice = |name| form.get(name).or(from_query(name));
+        let customer = from_query("customer");
         let person = match customer {
             Some(id) => read_customer(id, query)?,
             None => (content.people.iter())

@@ -26,7 +26,7 @@ pub(super) async fn build_view(
     let stored: v1::ExportResponse =
         visit.home_client.get("/v1/me/export").await.unwrap_or_default();
     // The last page's receipt keeps consent and blocks in force while home is down.
-    let carried = form.get("receipt").filter(|_| form.get("person").is_none());
+    let carried = if form.get("person").is_none() { form.get("receipt") } else { None };
     let receipt =
         stored.consent.as_ref().and_then(|consent| consent.receipt.as_deref()).or(carried);
     let (mut rows, mut first) = (Vec::new(), None);
@@ -49,7 +49,7 @@ pub(super) async fn build_view(
     }
     let items = Vec::from_iter(rows.iter().flat_map(|row| &row.cards));
     let shown = items.iter().map(|card| ("shown", card.item.clone()));
-    let consent = stored.consent.as_ref().filter(|_| !visit.is_customer);
+    let consent = if visit.is_customer { None } else { stored.consent.as_ref() };
     let notice = match visit.is_customer && stored.events.is_empty() {
         true => {
             "No event of this customer is stored. Check the id, the home and the import's consent."

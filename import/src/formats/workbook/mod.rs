@@ -181,12 +181,12 @@ impl Workbook {
             weight += row.map_or(0, weigh_row);
             continue_if(head.len() < HEAD_ROWS && weight < 2 * LINE_BYTES_MAX)
         })?;
-        match long_line.filter(|_| head.is_empty()) {
-            Some(line) => Err(ReadError::TooLarge {
+        match long_line {
+            Some(line) if head.is_empty() => Err(ReadError::TooLarge {
                 place: format!("row {line} of sheet `{}`", self.sheet_name(sheet)),
                 problem: "is longer than 1 MiB: shorten its cells",
             }),
-            None => Ok(head),
+            _ => Ok(head),
         }
     }
 

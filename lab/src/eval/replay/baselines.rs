@@ -68,9 +68,10 @@ impl LiveBaselines {
 
     pub(super) fn add_event(&mut self, event: &ReplayEvent) {
         let is_new = event.is_positive() && self.taken.insert((event.user, event.item));
-        let Some(history) = self.histories.get_mut(event.user as usize).filter(|_| is_new) else {
+        if !is_new {
             return;
-        };
+        }
+        let Some(history) = self.histories.get_mut(event.user as usize) else { return };
         for ((earlier, _), steps) in history.iter().rev().zip(1..=RULE_STEPS_MAX) {
             let rules = self.rules.get_mut(*earlier as usize);
             rules
@@ -122,9 +123,10 @@ impl LiveBaselines {
         let mut scores = vec![0.0; self.rules.len()];
         for (back, seed) in known.iter().rev().take(SEEDS_MAX).enumerate() {
             let weight = (-(back as f32) / fade).exp();
-            for (item, rule) in
-                self.rules.get(*seed as usize).filter(|_| weight > 1e-3).into_iter().flatten()
-            {
+            if weight <= 1e-3 {
+                continue;
+            }
+            for (item, rule) in self.rules.get(*seed as usize).into_iter().flatten() {
                 if let Some(score) = scores.get_mut(*item as usize) {
                     *score += weight * rule;
                 }

@@ -99,7 +99,10 @@ fn choose_article(
         return link;
     }
     let weigh = |number: usize| {
-        let article = articles.get(number).filter(|_| !read.contains(&number))?;
+        if read.contains(&number) {
+            return None;
+        }
+        let article = articles.get(number)?;
         let own = if taste.contains(&article.topic) { OWN_TOPIC_FACTOR } else { 1.0 };
         let same = if before.is_some_and(|before| before.topic == article.topic) {
             SAME_TOPIC_FACTOR

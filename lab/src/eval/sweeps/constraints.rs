@@ -108,8 +108,8 @@ impl<'a> SweepContext<'a> {
         local: f64,
         unconstrained_ndcg: f64,
     ) -> Result<ConstraintPoint, EvalError> {
-        let share =
-            Ratio::new(local).filter(|_| local > 0.0).map(|share| (LOCAL_ORIGIN.into(), share));
+        let share = if local > 0.0 { Ratio::new(local) } else { None };
+        let share = share.map(|share| (LOCAL_ORIGIN.into(), share));
         let constraints = SlateConstraints {
             diversity: diversity as f32,
             origin_quotas: OriginQuotas(share.into_iter().collect()),

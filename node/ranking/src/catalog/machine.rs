@@ -117,9 +117,11 @@ pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeErro
 
 fn decode_with_time(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> {
     let command = CatalogCommand::decode(bytes).map_err(|_| CommandDecodeError::Malformed)?;
+    if command.format > FORMAT {
+        return Err(CommandDecodeError::Newer);
+    }
     // A change that this build does not know is decoded as none.
-    let change = command.change.filter(|_| command.format <= FORMAT);
-    Ok((change.ok_or(CommandDecodeError::Newer)?, command.at_ms))
+    Ok((command.change.ok_or(CommandDecodeError::Newer)?, command.at_ms))
 }
 
 impl StateMachine for CatalogMachine {

@@ -39,8 +39,11 @@ fn time_to_ms(time: Option<UnixMillis>) -> i64 {
 }
 
 fn ms_to_rfc3339(ms: i64) -> Option<String> {
+    if ms == 0 {
+        return None;
+    }
     let time = jiff::Timestamp::from_millisecond(if ms == EPOCH_MS { 0 } else { ms });
-    time.ok().filter(|_| ms != 0).map(|time| time.to_string())
+    time.ok().map(|time| time.to_string())
 }
 
 /// Returns the row of a checked item.

@@ -76,7 +76,9 @@ fn normalize_value(value: AttributeRef<'_>) -> AttributeValue {
 
 fn combine_values(name: &str, values: &[AttributeRef<'_>]) -> AttributeValue {
     let lowest = values.iter().filter_map(|value| value.to_number()).min_by(f64::total_cmp);
-    if let Some(price) = lowest.filter(|_| name == "price") {
+    if name == "price"
+        && let Some(price) = lowest
+    {
         return AttributeValue::Number(price);
     }
     let mut seen = BTreeSet::new();

@@ -222,7 +222,8 @@ impl CatalogView<'_> {
     /// Returns the hash of the kind under which orders count an item. A sensitive item has none.
     #[must_use]
     pub fn name_kind(&self, row: RowId) -> Option<u64> {
-        self.texts().name_kind(row).filter(|_| !self.is_sensitive(row))
+        let kind = self.texts().name_kind(row)?;
+        (!self.is_sensitive(row)).then_some(kind)
     }
 
     /// Returns how many items have an attribute.
@@ -282,7 +283,7 @@ impl CatalogView<'_> {
         };
         let is_supported =
             model.item_support_min() >= users_min || count_users() >= Some(users_min);
-        model.row_to_number(row).filter(|_| is_supported)
+        if is_supported { model.row_to_number(row) } else { None }
     }
 
     /// Returns the lists of this domain.

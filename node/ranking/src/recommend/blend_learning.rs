@@ -103,8 +103,8 @@ impl BlendLesson<'_> {
         let model = catalog.served_model().map(|model| model.embeddings().score_weights());
         drop(catalog);
         Blends(Occasion::ALL.map(|occasion| {
-            let (prior, taste) =
-                (Blend::prior(occasion), model.filter(|_| occasion == Occasion::Profile));
+            let prior = Blend::prior(occasion);
+            let taste = if occasion == Occasion::Profile { model } else { None };
             let trial = trials.get(occasion as usize);
             trial.map_or(prior, |trial| {
                 trial.search_blend(prior, taste.map(Blend::for_taste)).with_minimums(occasion)

@@ -104,9 +104,8 @@ impl SlateExplainer<'_> {
     fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'_> {
         let fit = FitKind::from_name(score.source);
         let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
-        let from = score
-            .explanation_item
-            .filter(|_| !is_personal || self.disclosure == HistoryDisclosure::Named);
+        let can_name_item = !is_personal || self.disclosure == HistoryDisclosure::Named;
+        let from = if can_name_item { score.explanation_item } else { None };
         let seed = from.and_then(|row| self.catalog.metadata(row));
         let sentence = match seed.filter(|seed| find_title(seed).is_some()) {
             Some(seed) => {

@@ -21,10 +21,8 @@ pub(super) fn find_passing_rows(
 ) -> Option<PassingRows> {
     let query = request.query;
     // The category in view can't lead a row that has one order, so it narrows that row.
-    let category = query
-        .category
-        .iter()
-        .filter(|_| RequestedRow::is_plain(row.kind) && request.can_use_context());
+    let is_narrowed = RequestedRow::is_plain(row.kind) && request.can_use_context();
+    let category = if is_narrowed { query.category.as_ref() } else { None };
     let category =
         category.map(|name| AttributeCondition::from_any("category", vec![name.clone()]));
     let conditions =
@@ -73,12 +71,17 @@ pub(super) fn build_filters(
     passing: Option<PassingRows>,
 ) -> Vec<Box<dyn CandidateFilter>> {
     let query = request.query;
-    let in_view = query.item.iter().chain(&query.items);
-    let session = query.session.iter().filter(|_| row.kind != RowKind::Again);
-    let named =
-        query.exclude.iter().chain(in_view.chain(session).filter(|_| query.candidates.is_none()));
-    let named = named.filter(|_| !is_planted(Mutant::ShowExcluded));
-    let excluded = RowSet::from_iter(items_to_rows(catalog, named));
+    let mut named = items_to_rows(catalog, &query.exclude);
+    if query.candidates.is_none() {
+        named.extend(items_to_rows(catalog, query.item.iter().chain(&query.items)));
+        if row.kind != RowKind::Again {
+            named.extend(items_to_rows(catalog, &query.session));
+        }
+    }
+    if is_planted(Mutant::ShowExcluded) {
+        named.clear();
+    }
+    let excluded = RowSet::from_iter(named);
     let blocked = find_blocked_rows(request, catalog);
     let seen = match row.hidden_events(request) {
         HiddenEvents::All => find_seen_rows(request, row, catalog).unwrap_or_default(),

@@ -86,7 +86,7 @@ impl UserHistory {
     pub(super) fn list_items_with(&self, kinds: EventKindSet) -> impl Iterator<Item = &ItemId> {
         let interactions = self.explicit.iter().chain(&self.behavior);
         let interactions = interactions.filter(move |own| own.kinds().intersects(kinds));
-        let older = self.older_items.iter().filter(move |_| kinds.contains(EventKind::View));
+        let older = if kinds.contains(EventKind::View) { self.older_items.as_slice() } else { &[] };
         interactions.map(|own| &own.item).chain(older)
     }
 

@@ -110,7 +110,8 @@ impl<'a> RankingPlan<'a> {
         let session =
             SeedItems::from_session(&request.find_usable_rows(catalog, &request.query.session));
         let item = &request.query.item;
-        let cart = request.query.items.iter().filter(|_| kind == RowKind::Cart || item.is_none());
+        let uses_cart = kind == RowKind::Cart || item.is_none();
+        let cart = if uses_cart { request.query.items.as_slice() } else { &[] };
         // An item that nothing is related to would lead a slate of popular items.
         let mut in_view = items_to_rows(catalog, item.iter().chain(cart));
         let mut seen = std::collections::BTreeSet::new();
@@ -173,7 +174,7 @@ impl<'a> RankingPlan<'a> {
                 self.occasion() == Occasion::InView && kind.occasion != Occasion::InView;
             let bounds = SearchBounds {
                 passing: self.passing.as_ref(),
-                seen: self.seen.as_ref().filter(|_| kind.occasion == Occasion::Profile),
+                seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
             };
             let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders);
             sources.push(Box::new(source));

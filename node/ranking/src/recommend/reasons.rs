@@ -6,6 +6,7 @@ use bailiwick_proto::validate::EventKind;
 use super::source_table::{FitKind, Sentence, SourceKind};
 
 pub(super) const SIMILAR_TO: Sentence = ("similar_to", "similar to");
+const SESSION_ITEM: Sentence = ("session_item", "because this session has");
 
 /// Returns the sentence of a fit that names its seed. `kind` is the event by which the user took the seed.
 pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sentence {
@@ -18,7 +19,7 @@ pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sen
             ("shares_with", "has something in common with")
         }
         (_, Occasion::InView) => SIMILAR_TO,
-        _ => match kind.filter(|_| fit.occasion == Occasion::Profile) {
+        (_, Occasion::Profile) => match kind {
             Some(EventKind::Like) => ("you_liked", "because you liked"),
             Some(EventKind::Rate) => ("you_rated", "because you rated"),
             Some(EventKind::Follow) => ("you_follow", "because you follow"),
@@ -26,8 +27,9 @@ pub(super) fn sentence_with_title(fit: &FitKind, kind: Option<EventKind>) -> Sen
             Some(EventKind::Cart) => ("your_cart", "because you added"),
             Some(EventKind::Play) => ("you_played", "because you played"),
             Some(EventKind::View) => ("you_viewed", "because you viewed"),
-            _ => ("session_item", "because this session has"),
+            _ => SESSION_ITEM,
         },
+        _ => SESSION_ITEM,
     }
 }
 

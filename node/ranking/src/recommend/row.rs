@@ -36,8 +36,10 @@ pub(super) fn find_definition<'a>(
         query.row.parse().map(|kind| Cow::Owned(NamedRow { kind, ..NamedRow::default() }));
     built_in.ok().or_else(|| {
         let row = catalog.named_rows().get(&query.row)?;
-        let experiment = row.experiment.as_ref().filter(|_| query.is_control);
-        Some(Cow::Borrowed(experiment.map_or(row, |experiment| &experiment.control)))
+        Some(Cow::Borrowed(match &row.experiment {
+            Some(experiment) if query.is_control => &experiment.control,
+            _ => row,
+        }))
     })
 }
 
@@ -133,7 +135,8 @@ impl<'a> RequestedRow<'a> {
         catalog: &CatalogView<'_>,
     ) -> Vec<PinnedRow> {
         let in_view = request.query.item.iter().chain(&request.query.items);
-        let in_view = items_to_rows(catalog, in_view.filter(|_| request.can_use_context()));
+        let in_view =
+            if request.can_use_context() { items_to_rows(catalog, in_view) } else { Vec::new() };
         let is_on_page = |pin: &&RowPin| {
             pin.with.is_empty()
                 || items_to_rows(catalog, &pin.with).iter().any(|row| in_view.contains(row))

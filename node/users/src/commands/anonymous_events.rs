@@ -80,8 +80,10 @@ fn admit_reaction(
     tally: &TallyChange,
 ) -> Result<bool, ApplyError> {
     let is_bounded = batch.log_version() >= LogVersion::SALES && !tally.list_mark.is_empty();
-    let items = tally.label.as_ref().and_then(|label| label.items).filter(|_| is_bounded);
-    let Some(items) = items else { return insert_mark(batch, day, &tally.mark) };
+    let items = match tally.label.as_ref().and_then(|label| label.items) {
+        Some(items) if is_bounded => items,
+        _ => return insert_mark(batch, day, &tally.mark),
+    };
     let key = mark_key(day, &tally.list_mark);
     let taken =
         batch.get(&key).and_then(|row| row.first_chunk().copied()).map_or(0, u32::from_le_bytes);
@@ -104,7 +106,7 @@ fn count_pairs(
     if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
-    let kind = event.kind.filter(|_| batch.log_version() >= LogVersion::SALES);
+    let kind = if batch.log_version() >= LogVersion::SALES { event.kind } else { None };
     let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
     let mut count_once = |mark: &[u8], key| {
         if insert_mark(batch, day, mark)? {

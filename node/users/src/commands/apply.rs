@@ -248,7 +248,9 @@ fn put_consent(
 ) -> Result<CommandOutcome, ApplyError> {
     let has_times = batch.log_version() >= LogVersion::ANSWER_TIMES;
     let mut patch = ConsentPatch::from_change(change)?;
-    patch.merged = patch.merged.filter(|_| has_times);
+    if !has_times {
+        patch.merged = None;
+    }
     let row = writer.read_consent(batch)?;
     let before = row.as_ref().map(ConsentState::from_row).transpose();
     let before = before.map_err(|error| CommandRefusal::malformed(error.to_string()))?;

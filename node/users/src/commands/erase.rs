@@ -117,7 +117,9 @@ pub(crate) fn apply(
             inherit_open_parts(batch, receipt, &mut row)?;
         }
     }
-    row.name = row.name.take().filter(|_| !row.slices.is_empty());
+    if row.slices.is_empty() {
+        row.name = None;
+    }
     batch.put_plain(tombstone_key(&user), &tombstone)?;
     batch.put_plain(receipt, &row)?;
     Ok(CommandOutcome::default())
@@ -257,7 +259,9 @@ pub(crate) fn record_slice_erasure(
     let slice = row.slices.iter_mut().find(|s| s.domain == change.domain && s.erased_ms == 0);
     if let Some(slice) = slice {
         slice.erased_ms = now.0;
-        row.name = row.name.take().filter(|_| row.slices.iter().any(|it| it.erased_ms == 0));
+        if row.slices.iter().all(|it| it.erased_ms != 0) {
+            row.name = None;
+        }
         batch.put_plain(at, &row)?;
     }
     Ok(CommandOutcome::default())

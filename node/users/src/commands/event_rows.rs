@@ -92,7 +92,7 @@ pub(super) fn uncount_events(
     for (event, counted_day) in &mut found {
         let mark = Some(item_user_key(writer, event))
             .filter(|key| event.is_positive() && batch.contains_key(key));
-        *counted_day = counted_day.or(day_of(event.at)).filter(|_| mark.is_some());
+        *counted_day = if mark.is_some() { counted_day.or(day_of(event.at)) } else { None };
         mark.into_iter().for_each(|key| batch.delete(key));
         counted_day.map_or(Ok(()), |day| uncount_user(batch, event.item.as_str(), day))?;
     }

@@ -178,7 +178,7 @@ fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &E
             || has_links && state.left_at.is_some()
     };
     let consent = writer.head.as_ref().and_then(|head| head.consent.as_ref());
-    let consent = consent.filter(|_| !(has_links && due.is_covered));
+    let consent = if has_links && due.is_covered { None } else { consent };
     let blocks = batch.stored_rows(&writer.row_key(UsersRowKind::Blocks));
     let mut blocks = blocks
         .iter()

@@ -25,7 +25,7 @@ pub(super) fn parse_events(
     let has_sales = log_version >= LogVersion::SALES;
     let clamped = |event: UserEvent| UserEvent {
         at: event.at.min(now),
-        sale: event.sale.filter(|_| has_sales),
+        sale: if has_sales { event.sale } else { None },
         is_by_order: event.is_by_order && has_sales,
         ..event
     };
@@ -103,7 +103,7 @@ pub(super) fn apply(
             continue;
         }
         undoable.add_event(event);
-        writer.add_event(batch, event, Some(now).filter(|_| !command.uncounted))?;
+        writer.add_event(batch, event, (!command.uncounted).then_some(now))?;
         let is_model_2 = batch.log_version() >= LogVersion::POLICY_MODEL_2;
         if !(command.instructions_only || is_model_2 && event.kind == EventKind::Block) {
             profile.add_event(event);

@@ -353,7 +353,8 @@ impl UserWriter {
         let is_counted_by_row = |writer: &Self| {
             writer.has_event_rows() && batch.contains_key(&event_rows::item_user_key(writer, event))
         };
-        let counted_at = counted_at.filter(|_| event.is_positive() && !is_counted_by_row(self));
+        let is_counted = counted_at.is_some() && event.is_positive() && !is_counted_by_row(self);
+        let counted_at = if is_counted { counted_at } else { None };
         let Some(head) = &mut self.head else {
             return event_rows::put_event(batch, self, event, counted_at);
         };

@@ -39,7 +39,7 @@ impl LogFileName {
 
     /// Does the same for a file of records, and returns `None` for a torn end.
     pub fn parse_records(path: &str) -> Option<Self> {
-        Self::parse(path).filter(|_| path.ends_with(ENDING) || path.ends_with(".log"))
+        if path.ends_with(ENDING) || path.ends_with(".log") { Self::parse(path) } else { None }
     }
 
     pub(super) fn path_in(self, dir: &Path) -> PathBuf {

@@ -58,8 +58,10 @@ impl LogIdKey {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (id, sealed) = bytes.split_first_chunk::<16>()?;
         let label = self.apply_stream(id, sealed);
-        let is_true = self.has_made(id, &label);
-        Some((*id, ListLabel::decode(label.as_slice()).ok().filter(|_| is_true)?))
+        if !self.has_made(id, &label) {
+            return None;
+        }
+        Some((*id, ListLabel::decode(label.as_slice()).ok()?))
     }
 }
 

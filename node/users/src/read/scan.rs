@@ -130,8 +130,10 @@ impl ScannedUser<'_> {
         spared: RetentionLimits,
     ) -> Result<DueData, UserReadError> {
         let head = &self.rows.head;
-        let chosen_ms =
-            head.consent.as_ref().map(|row| row.changed_ms).filter(|_| head.has_event_rows);
+        let chosen_ms = match &head.consent {
+            Some(row) if head.has_event_rows => Some(row.changed_ms),
+            _ => None,
+        };
         let (mut used_ms, mut all) = (head.used_ms.or(chosen_ms), 0);
         let (mut older, mut older_spared) = (0, 0);
         EventReader::from_rows(self.rows).visit_all(|event| {

@@ -123,7 +123,7 @@ impl ConsentState {
         let mut after = CommandRefusal::check_request_time(time, merge)?.choices;
         // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
         if version < LogVersion::PERSONS && patch.merged.is_none() {
-            after.left_at = self.left_at.filter(|_| patch.consent.is_none());
+            after.left_at = if patch.consent.is_none() { self.left_at } else { None };
         }
         let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
         let is_same = effect(&after) == effect(self);

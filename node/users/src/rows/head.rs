@@ -138,7 +138,7 @@ impl UserHead {
     pub(crate) fn date_older_items(&mut self, before: Option<&Self>) {
         let entries = before.into_iter().flat_map(Self::entries).map(|entry| entry.at_ms);
         let oldest_ms = entries.chain(self.oldest_ms).chain(self.older_ms).min();
-        self.older_ms = oldest_ms.filter(|_| !self.profile.older.is_empty());
+        self.older_ms = if self.profile.older.is_empty() { None } else { oldest_ms };
     }
 
     /// Ends the counts of items that have left the profile.
@@ -200,9 +200,9 @@ impl UserHead {
         let entries =
             columns.zip(steps_to_times(&packed.times)).map(|(((kinds, weight), day), at_ms)| {
                 let item = take_text(items)?;
-                counted_days.extend(
-                    day.checked_sub(1).filter(|_| has_counts).map(|day| (item.clone(), day)),
-                );
+                if has_counts {
+                    counted_days.extend(day.checked_sub(1).map(|day| (item.clone(), day)));
+                }
                 let kind = (kinds & KIND_BITS)
                     .checked_sub(1)
                     .and_then(|number| EventKind::ALL.get(number as usize));

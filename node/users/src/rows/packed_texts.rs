@@ -40,8 +40,11 @@ fn pack(text: &str, form: u64) -> Option<(u64, Vec<u8>)> {
 
 /// Appends a text to a column.
 pub(super) fn push_text(column: &mut Vec<u8>, text: &str) {
-    let mut forms = [HEX, UUID, BASE64].into_iter().filter(|_| text.len() >= PACKED_BYTES_MIN);
-    let packed = forms.find_map(|form| pack(text, form));
+    let packed = if text.len() >= PACKED_BYTES_MIN {
+        [HEX, UUID, BASE64].into_iter().find_map(|form| pack(text, form))
+    } else {
+        None
+    };
     let (form, bytes) =
         packed.as_ref().map_or((PLAIN, text.as_bytes()), |(form, bytes)| (*form, bytes));
     encode_varint((bytes.len() as u64) << 2 | form, column);

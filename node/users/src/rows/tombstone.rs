@@ -91,16 +91,16 @@ impl ErasureRecord {
         log_version: LogVersion,
         has: impl Fn(&[u8]) -> bool,
     ) -> bool {
-        let Some(row) = self.row.as_ref().filter(|_| !is_planted(Mutant::ReviveErased)) else {
+        let Some(row) = &self.row else { return false };
+        if is_planted(Mutant::ReviveErased) {
             return false;
-        };
+        }
         let marks = || self.marks_key.as_ref().zip(marks_day(row));
         // Marks of an erasure on the day before still exist, under a day of their own.
         let marked = |(key, day): (&DataKey, u32)| {
             let of = |day| has(&erased_event_mark_key(key, day, &event.id));
-            let before =
-                day.checked_sub(1).filter(|_| log_version >= LogVersion::REPEATED_ERASURES);
-            of(day) || before.is_some_and(of)
+            let has_earlier_marks = log_version >= LogVersion::REPEATED_ERASURES;
+            of(day) || has_earlier_marks && day.checked_sub(1).is_some_and(of)
         };
         event.at.0 <= row.erased_ms || marks().is_some_and(marked)
     }
@@ -164,7 +164,7 @@ impl PendingTombstone {
     /// if the event is too old for that.
     pub(crate) fn event_mark_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
         let recent = event.at.0 > self.row.erased_ms.saturating_sub(MARKED_EVENT_AGE_MS_MAX);
-        let day = marks_day(&self.row).filter(|_| recent)?;
-        Some(erased_event_mark_key(&self.marks_key, day, &event.id))
+        let day = marks_day(&self.row)?;
+        recent.then(|| erased_event_mark_key(&self.marks_key, day, &event.id))
     }
 }

@@ -23,9 +23,10 @@ pub fn render_draft(
 ) -> String {
     let (title, is_open) = (capitalize(&draft.title), view.is_open(draft));
     let (old, new) = if draft.kind == "withdraw" { (file, base) } else { (base, file) };
-    let terms = file
-        .filter(|_| is_open && draft.kind == "pack")
-        .and_then(|file| preview_version(&view.law, file).ok());
+    let terms = match file {
+        Some(file) if is_open && draft.kind == "pack" => preview_version(&view.law, file).ok(),
+        _ => None,
+    };
     let is_moving = matches!(draft.state.as_str(), "spreading" | "scheduled");
     view.render_page("Drafts", &title, &html! {
         (render_intro(&title, html! {
@@ -34,7 +35,7 @@ pub fn render_draft(
             @if draft.public && is_open { " It is open for comment." }
         }))
         @if let Some(reason) = &draft.lapse_reason { p.alert { "It did not start: " (reason) "." } }
-        @if let Some(file) = file.filter(|_| terms.is_some()) { (render_successor(&view.law, file)) }
+        @if let (Some(file), Some(_)) = (file, &terms) { (render_successor(&view.law, file)) }
         .columns data-changes-at=[is_moving.then(|| if draft.state == "spreading" { "" } else { draft.starts_at() })] {
             div {
                 (render_panel("The change", html! {

@@ -149,7 +149,10 @@ fn check_citation_targets(reader: &mut PackReader<'_>, body: &PackBody) {
 
 /// Checks that the rules of a root pack start only at fields that the pack itself delegates.
 fn check_delegated_names(reader: &mut PackReader<'_>, is_root: bool, body: &PackBody) {
-    for rule in body.age_rules.iter().filter(|_| is_root) {
+    if !is_root {
+        return;
+    }
+    for rule in &body.age_rules {
         if let StartAge::Delegated(name) = &rule.start_age
             && !body.delegated_fields.contains_key(name)
         {

@@ -55,5 +55,8 @@ fn read_checked<'a, 'i>(
     let header = read::parse_header(reader, &root);
     let body = read::parse_body(reader, &root);
     checks::check_pack(reader, &root, header.as_ref(), &body);
-    Some((root, header.filter(|_| reader.is_clean())?, body))
+    if !reader.is_clean() {
+        return None;
+    }
+    Some((root, header?, body))
 }

@@ -231,7 +231,7 @@ impl PackTranslator<'_> {
             let numbers = named.map(|(_, kind, number)| (*kind, *number)).collect();
             let values = LimitValues {
                 numbers,
-                dp_epsilon_max: fields.dp_epsilon_max.filter(|_| section == "ranking"),
+                dp_epsilon_max: if section == "ranking" { fields.dp_epsilon_max } else { None },
             };
             for (kind, number) in &values.numbers {
                 self.note_if(

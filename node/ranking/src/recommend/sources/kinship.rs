@@ -171,9 +171,9 @@ impl CandidateSource for KindSource<'_> {
     }
 
     fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.kinds
-            .find_nearest(row)
-            .filter(|_| self.name == source_table::SAME_KIND)
-            .map(|(seed, _)| seed)
+        if self.name != source_table::SAME_KIND {
+            return None;
+        }
+        self.kinds.find_nearest(row).map(|(seed, _)| seed)
     }
 }
