@@ -55,7 +55,7 @@ impl Shop {
         add_items(&self.cluster, &items).await;
     }
 
-    async fn import(&self, (domain, home): (&str, &str), rows: &[Value]) {
+    async fn import(&self, domain: &str, home: &str, rows: &[Value]) {
         let args = bailiwick_cli_client::dev::TokenArgs {
             scope: "import".into(),
             ..self.cluster.token_args("importer", home)
@@ -95,7 +95,7 @@ impl Shop {
         let mut rows = Vec::from_iter((0..20).map(|user| line(user, 0, "tent")));
         rows.extend((0..5).flat_map(|user| [line(user, 0, "gas"), line(user, 1, "map")]));
         rows.extend((2..11).flat_map(|order| [line(0, order, "tent"), line(0, order, "map")]));
-        self.import(("eu", "EU-DE"), &rows).await;
+        self.import("eu", "EU-DE", &rows).await;
         let status = self.learn("eu").await.unwrap();
         assert!(status.run.unwrap().why().contains("consent"));
         assert_eq!(status.lists.map(|lists| (lists.popular_items, lists.item_pairs)), Some((3, 1)));
@@ -123,7 +123,7 @@ impl Shop {
                 9,
             )
         };
-        self.import(("us", "US-CA"), &Vec::from_iter((0..PLANTED).flat_map(history))).await;
+        self.import("us", "US-CA", &Vec::from_iter((0..PLANTED).flat_map(history))).await;
         self.learn("us").await.unwrap();
         assert_eq!(item_ids(&self.ask("us", &viewing("part-7")).await)[0], "part-8");
         let mut found = [0, 0];
@@ -155,7 +155,7 @@ impl Shop {
         let rows = (0..30).flat_map(|user| {
             views(&format!("fan-{user}"), &["part-28", "finale"].map(String::from), 0)
         });
-        self.import(("us", "US-CA"), &Vec::from_iter(rows)).await;
+        self.import("us", "US-CA", &Vec::from_iter(rows)).await;
         eventually("the new item is a neighbor, and rises", FIVE_MINUTES, || async {
             let (beside, guest) = (
                 self.ask("us", &viewing("part-28")).await,

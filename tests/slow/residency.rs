@@ -162,9 +162,9 @@ async fn foreign_messages(cluster: &Cluster) {
     }
     let after = counter(cluster, "eu-west-1", "net_placements_refused").await;
     assert_eq!(after, before + 6, "every attempt is counted");
-    for claim in [("us-east-9", "eu"), ("us-east-1", "eu"), ("eu-west-9", "eu")] {
-        let refused = register(cluster, &peer, claim).await;
-        assert_eq!(refused.kind(), ErrorKind::Refused, "{claim:?}: {refused}");
+    for (node, domain) in [("us-east-9", "eu"), ("us-east-1", "eu"), ("eu-west-9", "eu")] {
+        let refused = register(cluster, &peer, node, domain).await;
+        assert_eq!(refused.kind(), ErrorKind::Refused, "{node} of {domain}: {refused}");
     }
     foreign_handovers(cluster, &peer).await;
 }
@@ -188,11 +188,7 @@ async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
 }
 
 /// Proposes to the control group that `node` of `domain` joins.
-async fn register(
-    cluster: &Cluster,
-    peer: &UntrustedPeer,
-    (node, domain): (&str, &str),
-) -> CallError {
+async fn register(cluster: &Cluster, peer: &UntrustedPeer, node: &str, domain: &str) -> CallError {
     let to = name("eu-west-1");
     peer.mesh.peer_directory().set_node(&to, peers(cluster, "eu-west-1"));
     let command = ControlCommand {

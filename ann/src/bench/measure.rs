@@ -30,6 +30,12 @@ struct EngineSet<'a> {
     others: Vec<Box<dyn BenchEngine + 'a>>,
 }
 
+/// The memory and the processor time that an engine's index took.
+struct BuildCosts {
+    bytes_per_vector: f64,
+    build_cpu_s: f64,
+}
+
 impl<'a> EngineSet<'a> {
     fn build(
         set: &'a BenchDataset,
@@ -74,10 +80,16 @@ impl<'a> EngineSet<'a> {
     }
 
     /// The bytes per vector, and the processor seconds of the build.
-    fn build_costs(&self, engine: usize) -> (f64, f64) {
+    fn build_costs(&self, engine: usize) -> BuildCosts {
         match engine.checked_sub(SEARCH_MODES.len()).and_then(|at| self.others.get(at)) {
-            Some(engine) => (engine.bytes_per_vector(), engine.build_cpu_s()),
-            None => (self.ours.bytes_per_vector(), self.ours.build_cpu_s()),
+            Some(engine) => BuildCosts {
+                bytes_per_vector: engine.bytes_per_vector(),
+                build_cpu_s: engine.build_cpu_s(),
+            },
+            None => BuildCosts {
+                bytes_per_vector: self.ours.bytes_per_vector(),
+                build_cpu_s: self.ours.build_cpu_s(),
+            },
         }
     }
 }
@@ -206,7 +218,7 @@ impl CurvePoint {
     fn to_report_row(
         &self,
         set: &BenchDataset,
-        (bytes_per_vector, build_cpu_s): (f64, f64),
+        BuildCosts { bytes_per_vector, build_cpu_s }: BuildCosts,
     ) -> Option<ReportRow> {
         let pass = self.best.as_ref()?;
         let case = set.cases.get(self.case)?;

@@ -164,7 +164,7 @@ impl FrozenIndex {
     /// The node's vector. If it has to be decoded, this puts it into `buffer`.
     #[inline]
     pub(crate) fn node_vector<'a>(&'a self, node: u32, buffer: &'a mut Vec<f32>) -> &'a [f32] {
-        self.vectors.get(node, (&self.graph.quantizer, &self.graph.codes), buffer)
+        self.vectors.get(node, &self.graph.quantizer, &self.graph.codes, buffer)
     }
 
     /// Bytes of the tables: codes, links, vectors, columns, rows, the slots by row, and tombstones.

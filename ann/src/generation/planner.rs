@@ -58,7 +58,7 @@ impl CostModel {
         let mut scratch = SearchScratch::default();
         let mut compared = |ef: usize| {
             let (ef, early_stop) =
-                profile.beam_limits((COST_SAMPLE_K, COST_SAMPLE_K + RESCORE_EXTRA_MIN), ef, 1.0);
+                profile.beam_limits(COST_SAMPLE_K, COST_SAMPLE_K + RESCORE_EXTRA_MIN, ef, 1.0);
             let params = BeamParams {
                 ef,
                 budget: usize::MAX,

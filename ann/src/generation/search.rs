@@ -351,7 +351,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let share = plan.matches_estimate.max(1) as f32 / self.frozen.node_count().max(1) as f32;
         let (k, candidates_min) = (self.params.k, rescore_count(self.params.k, RESCORE_EXTRA_MIN));
         let (ef, early_stop) =
-            self.frozen.distance_profile.beam_limits((k, candidates_min), plan.ef, share);
+            self.frozen.distance_profile.beam_limits(k, candidates_min, plan.ef, share);
         BeamParams { ef, budget: plan.budget, filter_mode, early_stop, extra_entry_points: &[] }
     }
 

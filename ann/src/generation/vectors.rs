@@ -63,7 +63,8 @@ impl VectorStorage {
     pub(crate) fn get<'a>(
         &'a self,
         node: u32,
-        (quantizer, codes): (&Quantizer, &QuantizedVectors),
+        quantizer: &Quantizer,
+        codes: &QuantizedVectors,
         buffer: &'a mut Vec<f32>,
     ) -> &'a [f32] {
         let (node, width) = (node as usize, quantizer.width());
@@ -124,7 +125,7 @@ mod tests {
             let greatest = values.iter().fold(0.0_f32, |most, v| most.max(v.abs()));
             let mut buffer = Vec::new();
             for (node, row) in (0u32..).zip(rows.iter()) {
-                let back = vectors.get(node, (&quantizer, &codes), &mut buffer);
+                let back = vectors.get(node, &quantizer, &codes, &mut buffer);
                 assert_eq!(back.len(), width);
                 for (a, b) in back.iter().zip(row) {
                     assert!((a - b).abs() <= greatest / 127.0 / 29.9, "{a} for {b}");

@@ -66,6 +66,12 @@ pub(crate) struct SearchScratch {
     two_hop_nodes: Vec<u32>,
 }
 
+/// The lists that a comparison of nodes writes to.
+pub(crate) struct ScoreBuffers<'a> {
+    candidates: &'a mut CandidateList,
+    scored_ids: &'a mut ScoredIds,
+}
+
 impl SearchScratch {
     /// The nodes that an expansion listed.
     #[inline(always)]
@@ -98,13 +104,13 @@ impl SearchScratch {
         &mut self,
         filter_mode: FilterMode,
         range: Range<usize>,
-    ) -> ((&mut CandidateList, &mut ScoredIds), &[u32]) {
+    ) -> (ScoreBuffers<'_>, &[u32]) {
         let Self { candidates, scored_ids, visited_nodes, two_hop_nodes } = self;
         let list = match filter_mode {
             FilterMode::PostFilter => visited_nodes.nodes_in_range(range),
             FilterMode::TwoHop => two_hop_nodes.get(range).unwrap_or_default(),
         };
-        ((candidates, scored_ids), list)
+        (ScoreBuffers { candidates, scored_ids }, list)
     }
 }
 
@@ -259,7 +265,7 @@ impl QuantizedGraph {
         query: &QuantizedQuery,
         params: BeamParams<'_>,
         passes: &impl Fn(u32) -> bool,
-        (candidates, scored_ids): (&mut CandidateList, &mut ScoredIds),
+        ScoreBuffers { candidates, scored_ids }: ScoreBuffers<'_>,
         now: &[u32],
         wanted: &[u32],
     ) {

@@ -80,7 +80,8 @@ impl DistanceProfile {
     /// the filter. `candidates_min` is the number of candidates that are scored exactly.
     pub(crate) fn beam_limits(
         &self,
-        (k, candidates_min): (usize, usize),
+        k: usize,
+        candidates_min: usize,
         ef: usize,
         share: f32,
     ) -> (usize, Option<EarlyStop>) {

@@ -13,7 +13,7 @@ use crate::generation::FrozenIndex;
 use crate::generation::search::{MatchHint, SearchOutput, SearchParams};
 use crate::index::filter::{Filter, PreparedFilter};
 use crate::index::request::{SearchHit, SearchRequest, SearchResponse};
-use crate::index::segment::{MutableSegment, SequenceNumber};
+use crate::index::segment::{MutableSegment, ResultBounds, SequenceNumber};
 use crate::index::tombstones::Tombstones;
 use crate::memory::bitmap::{Bitmap, is_bit_set};
 use crate::options::IndexOptions;
@@ -178,7 +178,7 @@ impl IndexSnapshot {
             _ => self.segment.search(
                 params.space,
                 params.query,
-                (params.k, score_min),
+                ResultBounds { k: params.k, score_min },
                 self.sequence,
                 accepts,
             ),

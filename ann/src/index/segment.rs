@@ -143,6 +143,13 @@ pub(crate) struct SegmentEntry<'a> {
     pub(crate) attributes: Option<&'a Arc<Attributes>>,
 }
 
+/// The results that a search wants: the best `k`, of which those below `score_min` may be missing.
+#[derive(Clone, Copy)]
+pub(crate) struct ResultBounds {
+    pub(crate) k: usize,
+    pub(crate) score_min: f32,
+}
+
 impl MutableSegment {
     pub(crate) fn new(dimensions: usize) -> Self {
         let chunk_len = (CHUNK_VALUES / dimensions.max(1)).clamp(CHUNK_MIN, CHUNK_MAX);
@@ -247,7 +254,7 @@ impl MutableSegment {
         &self,
         space: &VectorSpace,
         query: &[f32],
-        (k, score_min): (usize, f32),
+        ResultBounds { k, score_min }: ResultBounds,
         sequence: SequenceNumber,
         accepts: impl Fn(RowId, Option<&Attributes>) -> bool,
     ) -> Vec<(f32, RowId)> {

@@ -101,8 +101,8 @@ pub(super) async fn run_open_loop(
             let full = under_way.len() >= IN_FLIGHT_MAX;
             tokio::select! {
                 biased;
-                Some(answer) = under_way.next(), if !under_way.is_empty() => {
-                    result.add_answer(answer);
+                Some((raw, took)) = under_way.next(), if !under_way.is_empty() => {
+                    result.add_answer(raw, took);
                 }
                 ticked = timer.wait_tick(), if !full => ticked?,
             }
@@ -110,15 +110,15 @@ pub(super) async fn run_open_loop(
         result.asked += 1;
         under_way.push(one(due));
     }
-    while let Some(answer) = under_way.next().await {
-        result.add_answer(answer);
+    while let Some((raw, took)) = under_way.next().await {
+        result.add_answer(raw, took);
     }
     result.took = start.elapsed();
     Ok(result)
 }
 
 impl LoadResult {
-    fn add_answer(&mut self, (raw, took): (Result<RawResponse, ClientError>, Duration)) {
+    fn add_answer(&mut self, raw: Result<RawResponse, ClientError>, took: Duration) {
         match raw {
             Ok(raw) if raw.status.is_success() => self.admitted.push(took),
             Ok(raw) if raw.status.as_u16() == 429 => {

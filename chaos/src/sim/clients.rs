@@ -147,22 +147,19 @@ impl SimWorkload {
 
     async fn send(
         &self,
-        who: (&str, &str),
+        user: &str,
+        domain: &str,
         method: Method,
         path: &str,
         body: &Value,
     ) -> Option<SimResponse> {
-        let client = self.clients.get(who.0, who.1)?;
+        let client = self.clients.get(user, domain)?;
         let answer = client.send(method.clone(), path, body).await;
-        self.trace.add_line(format_args!(
-            "{}@{} {method} {path}: {}",
-            who.0,
-            who.1,
-            answer.summarize()
-        ));
+        self.trace
+            .add_line(format_args!("{user}@{domain} {method} {path}: {}", answer.summarize()));
         // All users ask for their own data. Whatever goes wrong is temporary, so no refusal may be final.
         if answer.status == StatusCode::FORBIDDEN {
-            let words = format!("{NO_REFUSAL}: {} {method} {path}: {}", who.0, answer.summarize());
+            let words = format!("{NO_REFUSAL}: {user} {method} {path}: {}", answer.summarize());
             self.ledger.lock_entries().violations.push(words);
         }
         Some(answer)
@@ -185,7 +182,7 @@ impl SimWorkload {
         for user in CONSENTING_USERS {
             let body = json!({ "consent": "granted" });
             while self.goes_on() {
-                let put = self.send((user, "eu"), Method::PUT, "/v1/me/consent", &body).await;
+                let put = self.send(user, "eu", Method::PUT, "/v1/me/consent", &body).await;
                 if put.is_some_and(|answer| answer.status.is_success()) {
                     break;
                 }
@@ -235,7 +232,7 @@ impl SimWorkload {
         let body = json!({ "events": if dice.random_ratio(1, 4) { vec![event, old] } else { vec![event] } });
         self.ledger.mark_sent(user, &id);
         for _ in 0..dice.random_range(1..4) {
-            let answer = self.send((user, "eu"), Method::POST, "/v1/events", &body).await;
+            let answer = self.send(user, "eu", Method::POST, "/v1/events", &body).await;
             if let Some(said) = answer.and_then(|a| a.parse_body::<v1::RecordEventsResponse>()) {
                 self.ledger.mark_acknowledged(user, &id, &said.stored);
                 // Sometimes the app misses the answer and sends the event again.
@@ -251,7 +248,7 @@ impl SimWorkload {
         let at = ROUTERS.get(dice.random_range(0..ROUTERS.len())).map_or("eu", |(_, at, _)| *at);
         let exclude = shelf_item_id(dice.random_range(1..=SHELF_ITEM_COUNT));
         let body = json!({ "limit": 5, "exclude": [exclude] });
-        let Some(answer) = self.send((user, at), Method::POST, "/v1/recommendations", &body).await
+        let Some(answer) = self.send(user, at, Method::POST, "/v1/recommendations", &body).await
         else {
             return;
         };
@@ -284,7 +281,7 @@ impl SimWorkload {
                     return;
                 }
                 let put =
-                    self.send((CONSENT_CHANGER, "eu"), Method::PUT, "/v1/me/consent", &body).await;
+                    self.send(CONSENT_CHANGER, "eu", Method::PUT, "/v1/me/consent", &body).await;
                 if put.is_some_and(|answer| answer.status.is_success()) {
                     break;
                 }
@@ -305,7 +302,7 @@ impl SimWorkload {
             self.send_until_accepted(Method::PUT, "/v1/me/consent", &granted, &mut dice).await;
             // The old events are repeated now, because without consent they would not be stored anyway.
             for body in past.iter().filter(|_| dice.random_ratio(1, 2)) {
-                self.send((ERASED_USER, "eu"), Method::POST, "/v1/events", body).await;
+                self.send(ERASED_USER, "eu", Method::POST, "/v1/events", body).await;
             }
             let (mut sent, mut stored) = (BTreeSet::new(), Vec::new());
             for _ in 0..dice.random_range(1..5) {
@@ -313,8 +310,7 @@ impl SimWorkload {
                 sent.insert(id.clone());
                 let item = shelf_item_id(dice.random_range(1..=SHELF_ITEM_COUNT));
                 let body = json!({ "events": [{ "id": id, "item": item, "kind": "like" }] });
-                let answer =
-                    self.send((ERASED_USER, "eu"), Method::POST, "/v1/events", &body).await;
+                let answer = self.send(ERASED_USER, "eu", Method::POST, "/v1/events", &body).await;
                 let said =
                     answer.and_then(|answer| answer.parse_body::<v1::RecordEventsResponse>());
                 // Only stored events are repeated later. An event that was never stored may count as new.
@@ -340,7 +336,7 @@ impl SimWorkload {
         dice: &mut ChaCha8Rng,
     ) -> bool {
         while self.goes_on() {
-            let answer = self.send((ERASED_USER, "eu"), method.clone(), path, body).await;
+            let answer = self.send(ERASED_USER, "eu", method.clone(), path, body).await;
             if answer.is_some_and(|answer| answer.status.is_success()) {
                 return true;
             }
@@ -358,7 +354,7 @@ impl SimWorkload {
     async fn check_consent_fresh(&self, choice: &str) {
         let body = json!({ "limit": 5 });
         let asked =
-            self.send((CONSENT_CHANGER, "eu"), Method::POST, "/v1/recommendations", &body).await;
+            self.send(CONSENT_CHANGER, "eu", Method::POST, "/v1/recommendations", &body).await;
         if let Some(slate) = asked.and_then(|answer| answer.parse_body::<v1::RecommendResponse>()) {
             let mut entries = self.ledger.lock_entries();
             entries.answers += 1;
@@ -382,7 +378,7 @@ impl SimWorkload {
     async fn write_interest(&self, user: &str) {
         let (value, began) = (self.next_number(), self.trace.now_us());
         let body = json!({ "categories": [format!("{CANARY_PREFIX}{value}")] });
-        let answer = self.send((user, "eu"), Method::PUT, "/v1/me/interests", &body).await;
+        let answer = self.send(user, "eu", Method::PUT, "/v1/me/interests", &body).await;
         self.record_write(user, value, began, answer.as_ref());
     }
 
@@ -404,7 +400,7 @@ impl SimWorkload {
     /// Reads a user's interests. Returns whether there was an answer.
     pub async fn read_interest(&self, user: &str) -> bool {
         let began = self.trace.now_us();
-        let answer = self.send((user, "eu"), Method::GET, "/v1/me/interests", &Value::Null).await;
+        let answer = self.send(user, "eu", Method::GET, "/v1/me/interests", &Value::Null).await;
         let Some(found) = answer.and_then(|answer| answer.parse_body::<Value>()) else {
             return false;
         };
@@ -445,7 +441,7 @@ impl SimWorkload {
     pub async fn read_item(&self, item: &str, at: &str) -> bool {
         let began_us = self.trace.now_us();
         let path = format!("/v1/items/{item}");
-        let answer = self.send(("operator", at), Method::GET, &path, &Value::Null).await;
+        let answer = self.send("operator", at, Method::GET, &path, &Value::Null).await;
         let Some(answer) = answer else { return false };
         let found = answer.parse_body::<v1::Item>();
         if found.is_none() && answer.error_kind() != "not_found" {
@@ -463,7 +459,7 @@ impl SimWorkload {
     /// Returns all stored data of a user. Repeats the request until there is an answer or `until` has passed.
     pub async fn export_user(&self, user: &str, until: Instant) -> Option<v1::ExportResponse> {
         while Instant::now() < until {
-            let answer = self.send((user, "eu"), Method::GET, "/v1/me/export", &Value::Null).await;
+            let answer = self.send(user, "eu", Method::GET, "/v1/me/export", &Value::Null).await;
             if let Some(export) = answer.and_then(|answer| answer.parse_body()) {
                 return Some(export);
             }

@@ -152,10 +152,15 @@ fn create_files(root: &Path, seed: u64, scenario: Scenario) -> Result<ClusterFil
     Ok(files)
 }
 
-fn to_place(
-    (number, (name, domain, region)): (u8, (&'static str, &'static str, &'static str)),
-) -> NodePlace<'static> {
-    NodePlace { number, name, domain, region }
+fn number_places(
+    nodes: impl Iterator<Item = (&'static str, &'static str, &'static str)>,
+) -> impl Iterator<Item = NodePlace<'static>> {
+    (0..).zip(nodes).map(|(number, (name, domain, region))| NodePlace {
+        number,
+        name,
+        domain,
+        region,
+    })
 }
 
 fn plan_node(
@@ -163,7 +168,7 @@ fn plan_node(
     place: NodePlace<'_>,
     scenario: Scenario,
 ) -> Result<NodePlan, SimError> {
-    let members = Vec::from_iter((0..).zip(list_nodes(scenario)).map(to_place));
+    let members = Vec::from_iter(number_places(list_nodes(scenario)));
     let mut plan = files.plan_node(place, &members).map_err(SimError::from_error)?;
     let config = &mut plan.config;
     config.edge_url = Some(format!("http://{}.edge.sim", place.domain));
@@ -239,9 +244,10 @@ impl SimCluster {
         let links = SimLinks::new(seed, net, Arc::clone(&leak_detector));
         let (trace, began) = (SimTrace::new(root), Instant::now());
         let (mut nodes, mut spare_nodes) = (BTreeMap::new(), Vec::new());
-        for (at, place) in (0..).zip(list_nodes(scenario).chain(SPARE_NODES)) {
-            let plan = plan_node(&files, to_place((at, place)), scenario)?;
-            let is_spare = SPARE_NODES.contains(&place);
+        for place in number_places(list_nodes(scenario).chain(SPARE_NODES)) {
+            let at = place.number;
+            let is_spare = SPARE_NODES.contains(&(place.name, place.domain, place.region));
+            let plan = plan_node(&files, place, scenario)?;
             let is_old = at % 2 == 0 && !is_spare;
             let log_version =
                 if is_old { scenario.first_log_version() } else { LogVersion::NEWEST };

@@ -145,13 +145,9 @@ impl SimLinks {
         let (node_end, far) = duplex(PIPE_BYTES);
         let (from_router, to_router) = tokio::io::split(router_end);
         let (from_node, to_node) = tokio::io::split(node_end);
-        let there = self.clone().forward_bytes(
-            (router.clone(), listener.name.clone()),
-            from_router,
-            to_node,
-        );
-        let back =
-            self.clone().forward_bytes((listener.name.clone(), router), from_node, to_router);
+        let there =
+            self.clone().forward_bytes(router.clone(), listener.name.clone(), from_router, to_node);
+        let back = self.clone().forward_bytes(listener.name.clone(), router, from_node, to_router);
         // A connection that breaks is broken in both directions.
         listener.tasks.spawn_cancellable("wire", async move {
             futures::future::select(std::pin::pin!(there), std::pin::pin!(back)).await;
@@ -163,7 +159,8 @@ impl SimLinks {
     /// Forwards bytes in one direction, in order and with a delay. While the link is cut, they wait.
     async fn forward_bytes(
         self,
-        (from, to): (NodeName, NodeName),
+        from: NodeName,
+        to: NodeName,
         mut source: ReadHalf<DuplexStream>,
         mut sink: WriteHalf<DuplexStream>,
     ) {

@@ -216,8 +216,11 @@ async fn put_items(
     for start in (0..count).step_by(ITEMS_PER_UPLOAD) {
         let numbers: Vec<u32> = (start..count).take(ITEMS_PER_UPLOAD).collect();
         let vectors = Matrix::from_seed(numbers.len(), columns, SEED ^ u64::from(start) << 20);
-        let items: Vec<v1::Item> =
-            numbers.iter().zip(vectors.rows()).map(build_synthetic_item).collect();
+        let items: Vec<v1::Item> = numbers
+            .iter()
+            .zip(vectors.rows())
+            .map(|(number, vector)| build_synthetic_item(*number, vector))
+            .collect();
         let answer =
             client.put_items(&items).await.map_err(preparation_error("an upload of items"))?;
         if let Some(first) = answer.errors.first() {
@@ -228,7 +231,7 @@ async fn put_items(
     Ok(())
 }
 
-fn build_synthetic_item((number, vector): (&u32, &[f32])) -> v1::Item {
+fn build_synthetic_item(number: u32, vector: &[f32]) -> v1::Item {
     v1::Item {
         item: format!("bench-{number}"),
         title: format!("Made-up item {number}"),

@@ -129,8 +129,8 @@ impl BatchSink for EventSink {
         let Some(spool) = &mut self.spool else {
             return self.send_by_domain(events.collect()).await;
         };
-        events.try_for_each(|event| {
-            if !spool.add_event(&event).map_err(ImportError::Spool)? {
+        events.try_for_each(|(line, event)| {
+            if !spool.add_event(line, &event).map_err(ImportError::Spool)? {
                 self.progress.dec_length(1);
             }
             Ok(())

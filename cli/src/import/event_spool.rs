@@ -43,7 +43,7 @@ impl EventSpool {
     }
 
     /// Adds an event to its person's part. Returns false if that part was already sent.
-    pub(super) fn add_event(&mut self, (line, event): &NumberedEvent) -> io::Result<bool> {
+    pub(super) fn add_event(&mut self, line: u64, event: &v1::ImportedEvent) -> io::Result<bool> {
         // The hash is the same in every run, so a later run can skip parts.
         let hash: [u8; 32] = Sha256::digest(&event.person).into();
         let [a, b, c, d, ..] = hash;
@@ -105,8 +105,8 @@ mod tests {
     /// Returns the events of each part from `first_part` on, read in small batches.
     fn divide_events(first_part: u64) -> Vec<(u64, Vec<NumberedEvent>)> {
         let mut spool = EventSpool::new(4, first_part).unwrap();
-        for event in build_events() {
-            spool.add_event(&event).unwrap();
+        for (line, event) in build_events() {
+            spool.add_event(line, &event).unwrap();
         }
         let read_part = |mut part: SpoolPart| {
             let batches = std::iter::repeat_with(|| part.read_events(7).unwrap());

@@ -54,7 +54,7 @@ pub(crate) struct ResidencyArgs {
 }
 
 impl PeriodArgs {
-    fn to_path(&self, check: &str, (name, value): (&str, &Option<String>)) -> String {
+    fn to_path(&self, check: &str, name: &str, value: &Option<String>) -> String {
         let pairs = [("from", &self.from), ("to", &self.to), (name, value)].into_iter();
         let encode = |(name, value): (&str, &Option<String>)| {
             Some(format!("{name}={}", utf8_percent_encode(value.as_ref()?, NON_ALPHANUMERIC)))
@@ -73,11 +73,10 @@ impl PeriodArgs {
         client: &ApiClient,
         check: &str,
     ) -> Result<v1::LogAudit, ClientError> {
-        let mut whole: v1::LogAudit =
-            client.get(&self.to_path(check, ("after_file", &None))).await?;
+        let mut whole: v1::LogAudit = client.get(&self.to_path(check, "after_file", &None)).await?;
         while whole.next.is_some() {
             let page: v1::LogAudit =
-                client.get(&self.to_path(check, ("after_file", &whole.next))).await?;
+                client.get(&self.to_path(check, "after_file", &whole.next)).await?;
             (whole.ok, whole.next) = (whole.ok && page.ok, page.next);
             whole.files += page.files;
             whole.records += page.records;
@@ -120,7 +119,7 @@ impl PeriodArgs {
         }
         let mut domains = Vec::<v1::AuditReport>::new();
         for client in self.connect_auditors().await? {
-            domains.push(client.get(&self.to_path("report", ("place", place))).await?);
+            domains.push(client.get(&self.to_path("report", "place", place)).await?);
         }
         if place.is_some() && domains.iter().any(|report| !report.residents.is_empty()) {
             // Another domain has counted the lists that it served to these residents.

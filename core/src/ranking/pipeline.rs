@@ -107,11 +107,13 @@ pub fn rank_items(
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
     let (later_pins, is_minor) =
         (list_later_pins(request, &keep), |name: &str| scorer.is_minor(name));
+    let eligible = EligibleRows { keep: &keep, later_pins: &later_pins };
     let (table, failures) =
-        score_candidates(request, &context.sources, &is_minor, (&keep, &later_pins), catalog);
+        score_candidates(request, &context.sources, &is_minor, eligible, catalog);
     build_result(
         &context,
-        (&table, &later_pins),
+        &table,
+        &later_pins,
         RankingResult { queried_sources, failures, ..Default::default() },
     )
 }
@@ -125,7 +127,8 @@ pub fn collect_scores(
 ) -> Vec<Candidate> {
     let keep = combine_filters(filters, catalog);
     let sources = select_granted(request, sources);
-    let (table, _) = score_candidates(request, &sources, &|_| false, (&keep, &[]), catalog);
+    let eligible = EligibleRows { keep: &keep, later_pins: &[] };
+    let (table, _) = score_candidates(request, &sources, &|_| false, eligible, catalog);
     let to_candidate = |&row| Candidate { row, source_scores: table.list_scores(row).collect() };
     table.rows().iter().map(to_candidate).collect()
 }
@@ -138,28 +141,46 @@ fn select_granted<'a>(
     all.filter(|source| source.required_signals().is_subset(request.granted_signals)).collect()
 }
 
+/// The rows that may be candidates: those that `keep` accepts, except the pins of later pages.
+struct EligibleRows<'a> {
+    keep: &'a dyn Fn(RowId) -> bool,
+    later_pins: &'a [RowId],
+}
+
 /// Returns the scored candidates without the pins of later pages, and the errors of the sources that could not answer.
 fn score_candidates(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
     is_minor: &dyn Fn(&str) -> bool,
-    (keep, later_pins): (&dyn Fn(RowId) -> bool, &[RowId]),
+    EligibleRows { keep, later_pins }: EligibleRows<'_>,
     catalog: &dyn ItemLookup,
 ) -> (CandidateTable, Vec<SourceFailure>) {
     let choosing: Vec<_> =
         sources.iter().copied().filter(|source| !source.only_reorders()).collect();
     let wanted = request.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN);
     let mut candidates = FoundRows::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
-    let failures = collect_candidates(&choosing, (wanted, is_minor), keep, None, &mut candidates);
+    let failures = collect_candidates(
+        &choosing,
+        SourceQuota { most: wanted, is_minor },
+        keep,
+        None,
+        &mut candidates,
+    );
     backfill_origin(request, &choosing, catalog, keep, &mut candidates);
     candidates.retain(|(row, _)| !later_pins.contains(row));
     (CandidateTable::new(&candidates, &choosing), failures)
 }
 
+/// The number of candidates that one source may add. A minor source adds fewer than `most`.
+struct SourceQuota<'a> {
+    most: usize,
+    is_minor: &'a dyn Fn(&str) -> bool,
+}
+
 /// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
 fn collect_candidates(
     sources: &[&dyn CandidateSource],
-    (most, is_minor): (usize, &dyn Fn(&str) -> bool),
+    SourceQuota { most, is_minor }: SourceQuota<'_>,
     keep: &dyn Fn(RowId) -> bool,
     mut passing_rows: Option<BTreeSet<RowId>>,
     candidates: &mut FoundRows,
@@ -205,7 +226,7 @@ fn backfill_origin(
         if there < wanted.min(catalog.origin_rows_max(place)) {
             let _ = collect_candidates(
                 sources,
-                (wanted, &|_| false),
+                SourceQuota { most: wanted, is_minor: &|_| false },
                 &|row| local(row) && keep(row),
                 None,
                 candidates,
@@ -265,7 +286,8 @@ struct RankingContext<'a> {
 
 fn build_result(
     context: &RankingContext<'_>,
-    (table, later_pins): (&CandidateTable, &[RowId]),
+    table: &CandidateTable,
+    later_pins: &[RowId],
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
@@ -325,7 +347,7 @@ impl RankingContext<'_> {
         let (is_chosen, mut found) = (|row| chosen.contains(&row), FoundRows::new());
         let failures = collect_candidates(
             &ordering,
-            (rows.len(), &|_| false),
+            SourceQuota { most: rows.len(), is_minor: &|_| false },
             &is_chosen,
             Some(chosen.clone()),
             &mut found,

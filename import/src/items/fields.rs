@@ -226,7 +226,8 @@ impl ItemLayout {
     pub(super) fn read_item(
         &self,
         line: u64,
-        (facts, group): (RowFacts, &ProductGroup),
+        facts: RowFacts,
+        group: &ProductGroup,
         cells: &StringRecord,
         remarks: &mut RowReport,
     ) -> Result<ItemRow, String> {

@@ -265,7 +265,7 @@ impl ItemFile {
                 Err("an earlier row has the same item id, and that one counts".to_owned())
             };
         }
-        let mut item = self.layout.read_item(line, (facts, group), cells, remarks)?;
+        let mut item = self.layout.read_item(line, facts, group, cells, remarks)?;
         self.layout.add_offers(&mut item, group, &self.groups, remarks);
         if !item.available {
             remarks.add_row(line, "a draft, hidden or sold out, so it is not recommended");

@@ -110,7 +110,10 @@ pub fn run(
     let (rows, width) = (args.rows as usize, args.dimensions as usize);
     say("making items");
     let vectors = SyntheticVectors::generate(rows, width, SEED)?;
-    let items = (0..).zip(vectors.rows()).map(build_synthetic_item).collect();
+    let items = (0..)
+        .zip(vectors.rows())
+        .map(|(number, vector)| build_synthetic_item(number, vector))
+        .collect();
     let catalog = ItemCatalog::standalone(Some(vectors.space()), items);
     // INVARIANT: the catalog was created for the space of these vectors, so it has an index.
     let index = catalog.item_index().unwrap_or_else(|| unreachable!("the space is open"));
@@ -160,7 +163,7 @@ pub fn run_and_report(args: &RecommendationArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-fn build_synthetic_item((number, vector): (u32, &[f32])) -> v1::Item {
+fn build_synthetic_item(number: u32, vector: &[f32]) -> v1::Item {
     v1::Item {
         item: number.to_string(),
         title: format!("Made-up item {number}"),
@@ -451,7 +454,10 @@ mod tests {
     #[test]
     fn a_slate_is_made_as_for_somebody_who_agreed() {
         let vectors = SyntheticVectors::generate(500, 16, 1).unwrap();
-        let items = (0..).zip(vectors.rows()).map(build_synthetic_item).collect();
+        let items = (0..)
+            .zip(vectors.rows())
+            .map(|(number, vector)| build_synthetic_item(number, vector))
+            .collect();
         let catalog = ItemCatalog::standalone(Some(vectors.space()), items);
         let index = catalog.item_index().unwrap();
         let user = SyntheticUser::generate(0, 8, &vectors, &index).unwrap();

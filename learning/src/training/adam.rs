@@ -32,7 +32,7 @@ pub(crate) struct GradientMoments {
 }
 
 impl AdamOptimizer {
-    pub(crate) fn new((items, dimensions): (usize, usize)) -> Self {
+    pub(crate) fn new(items: usize, dimensions: usize) -> Self {
         let zeros = || Matrix::zeros(items, dimensions);
         let moments = || GradientMoments { means: zeros(), squares: zeros() };
         Self {

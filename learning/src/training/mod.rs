@@ -73,7 +73,8 @@ impl TrainingRun {
         let scale = (3.0 / options.dimensions as f32).sqrt();
         let vectors = Matrix::from_seed(items, options.dimensions, options.seed).scale_by(scale);
         let model = EmbeddingModel::new(vectors.clone(), vectors)?;
-        let adam = AdamOptimizer::new(model.target_vectors().shape());
+        let (rows, columns) = model.target_vectors().shape();
+        let adam = AdamOptimizer::new(rows, columns);
         let history_sum = options.budget.map(|_| Matrix::zeros(items, options.dimensions));
         let (spectrum, weight_search_result) = (None, None);
         let quantization_steps = options.noise_quantization_steps().unwrap_or_default();

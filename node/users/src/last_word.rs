@@ -138,18 +138,24 @@ impl KnownUser {
         let own = &mut self.choices;
         let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
         take_refusal(
-            (&mut own.consent, &mut own_at.consent),
-            (other.consent, other_at.consent),
+            &mut own.consent,
+            &mut own_at.consent,
+            other.consent,
+            other_at.consent,
             date_refusal,
         );
         take_refusal(
-            (&mut own.sensitive, &mut own_at.sensitive),
-            (other.sensitive, other_at.sensitive),
+            &mut own.sensitive,
+            &mut own_at.sensitive,
+            other.sensitive,
+            other_at.sensitive,
             date_refusal,
         );
         take_refusal(
-            (&mut own.toggle, &mut own_at.toggle),
-            (other.toggle, other_at.toggle),
+            &mut own.toggle,
+            &mut own_at.toggle,
+            other.toggle,
+            other_at.toggle,
             date_refusal,
         );
         own.asked_at = own.asked_at.max(own.answered_at.latest());
@@ -257,12 +263,9 @@ impl KnownUser {
             has_chosen_since: own.asked_at > other.asked_at,
         };
         let (own_at, other_at) = (&mut own.answered_at, other.answered_at);
-        order.merge((&mut own.consent, &mut own_at.consent), (other.consent, other_at.consent));
-        order.merge(
-            (&mut own.sensitive, &mut own_at.sensitive),
-            (other.sensitive, other_at.sensitive),
-        );
-        order.merge((&mut own.toggle, &mut own_at.toggle), (other.toggle, other_at.toggle));
+        order.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
+        order.merge(&mut own.sensitive, &mut own_at.sensitive, other.sensitive, other_at.sensitive);
+        order.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
         own.asked_at = own.asked_at.max(own.answered_at.latest());
         own.left_at = None;
     }
@@ -302,8 +305,10 @@ pub fn is_younger(age: AgeBand, other: AgeBand) -> bool {
 }
 
 fn take_refusal<T: UserAnswer>(
-    (own, own_at): (&mut T, &mut UnixMillis),
-    (other, other_at): (T, UnixMillis),
+    own: &mut T,
+    own_at: &mut UnixMillis,
+    other: T,
+    other_at: UnixMillis,
     date_refusal: impl Fn(UnixMillis, UnixMillis) -> Option<UnixMillis>,
 ) {
     if other.meaning() == AnswerMeaning::Refuses
@@ -326,8 +331,10 @@ impl AnswerOrder {
     /// erasure ends all earlier permissions, and no refusal.
     fn merge<T: UserAnswer>(
         &self,
-        (own, own_at): (&mut T, &mut UnixMillis),
-        (former, former_at): (T, UnixMillis),
+        own: &mut T,
+        own_at: &mut UnixMillis,
+        former: T,
+        former_at: UnixMillis,
     ) {
         let is_taken = match (own.meaning(), former.meaning()) {
             (AnswerMeaning::Open, AnswerMeaning::Refuses) => true,

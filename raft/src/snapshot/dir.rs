@@ -200,7 +200,8 @@ impl SnapshotReceiver {
         if self.length != self.length_max || found != sha256 || self.tail != sha256 {
             return Err(self.damaged_error("it is not what was announced"));
         }
-        Ok(SnapshotFile::from_part(self.part.finish()?, self.length, sha256))
+        let (part, file) = self.part.finish()?;
+        Ok(SnapshotFile::from_part(part, file, self.length, sha256))
     }
 
     fn damaged_error(&self, why: &str) -> StoreError {

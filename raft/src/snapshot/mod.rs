@@ -89,7 +89,8 @@ impl Read for SharedFileReader {
 impl SnapshotFile {
     /// Wraps a complete file that no group has adopted yet.
     pub(crate) fn from_part(
-        (part, file): (PartPath, Arc<File>),
+        part: PartPath,
+        file: Arc<File>,
         length: u64,
         sha256: [u8; 32],
     ) -> Self {
@@ -298,7 +299,8 @@ impl SnapshotWriter {
         self.write(&sha256)?;
         let path = self.out.get_ref().path().to_owned();
         let part = self.out.into_inner().map_err(|e| StoreError::io("write", path)(e.into_error()));
-        Ok(SnapshotFile::from_part(part?.finish()?, self.length, sha256))
+        let (part, file) = part?.finish()?;
+        Ok(SnapshotFile::from_part(part, file, self.length, sha256))
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {

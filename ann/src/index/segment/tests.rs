@@ -11,7 +11,9 @@ fn check(metric: Metric, vectors: &[Vec<f32>], query: &[f32], k: usize) {
         prepared.iter().zip(0..).map(|(v, row)| SegmentEntry { row, vector: v, attributes: None });
     let segment = MutableSegment::from_entries(query.len(), entries);
     let even = |row: RowId| row.is_multiple_of(2);
-    let best = |least| segment.search(&space, &query, (k, least), 0, |row, _| even(row));
+    let best = |least| {
+        segment.search(&space, &query, ResultBounds { k, score_min: least }, 0, |row, _| even(row))
+    };
     let mut found = best(f32::NEG_INFINITY);
     let mut exact: Vec<(f32, RowId)> =
         segment.live_entries(0, 0).map(|e| (space.score_pair(&query, e.vector), e.row)).collect();

@@ -30,7 +30,11 @@ fn describe_history(history: &[RegisterOperation]) -> String {
 }
 
 /// A state of the search: the finished operations, one bit each, and the value after them.
-type SearchState = (u128, Option<u64>);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SearchState {
+    done: u128,
+    value: Option<u64>,
+}
 
 /// Returns whether some order explains `history`, which has at most 128 operations.
 #[must_use]
@@ -39,9 +43,9 @@ pub fn is_linearizable(history: &[RegisterOperation]) -> bool {
         (0..history.len()).filter(|at| history.get(*at).is_some_and(|o| o.ended_us.is_some()));
     let due = due.fold(0_u128, |bits, at| bits | 1 << at);
     let mut seen: BTreeSet<SearchState> = BTreeSet::new();
-    let mut open: Vec<SearchState> = vec![(0, None)];
+    let mut open = vec![SearchState { done: 0, value: None }];
     while let Some(state) = open.pop() {
-        if state.0 & due == due {
+        if state.done & due == due {
             return true;
         }
         if seen.insert(state) {
@@ -52,14 +56,19 @@ pub fn is_linearizable(history: &[RegisterOperation]) -> bool {
 }
 
 /// Returns the states after each operation that may come next. It must have begun before any remaining one ended.
-fn next_states(history: &[RegisterOperation], (done, value): SearchState) -> Vec<SearchState> {
+fn next_states(
+    history: &[RegisterOperation],
+    SearchState { done, value }: SearchState,
+) -> Vec<SearchState> {
     let left = || history.iter().enumerate().filter(move |(at, _)| done & (1 << at) == 0);
     let first_end =
         left().filter_map(|(_, operation)| operation.ended_us).min().unwrap_or(u64::MAX);
     let may = left().filter(|(_, operation)| operation.began_us <= first_end);
     let after = may.filter_map(|(at, operation)| match operation.action {
-        RegisterAction::Write(new) => Some((done | 1 << at, Some(new))),
-        RegisterAction::Read(found) => (found == value).then_some((done | 1 << at, value)),
+        RegisterAction::Write(new) => Some(SearchState { done: done | 1 << at, value: Some(new) }),
+        RegisterAction::Read(found) => {
+            (found == value).then_some(SearchState { done: done | 1 << at, value })
+        }
     });
     after.collect()
 }

@@ -63,11 +63,7 @@ impl<H: ShopHost> Shop<H> {
         answer.parse_body().ok_or_else(|| format!("at {}: {}", caller.edge, answer.summarize()))
     }
 
-    async fn count_events(
-        &self,
-        (user, home): &(String, UserHome),
-        item: &str,
-    ) -> Result<usize, String> {
+    async fn count_events(&self, user: &str, home: &UserHome, item: &str) -> Result<usize, String> {
         let export = self.read(&self.user(user, *home), Route::ExportLocal, "").await?;
         let is_counted =
             |event: &&Value| text_at(event, "/item") == item && text_at(event, "/kind") != "undo";
@@ -92,17 +88,17 @@ impl<H: ShopHost> Shop<H> {
             }
             AcknowledgedWrite::Event { holders } => {
                 let mut counts = Vec::new();
-                for holder in holders {
-                    counts.push(self.count_events(holder, name).await?);
+                for (user, home) in holders {
+                    counts.push(self.count_events(user, home, name).await?);
                 }
                 require(
                     counts.iter().max() == Some(&1),
                     format!("{holders:?} have its event {counts:?} times"),
                 )
             }
-            AcknowledgedWrite::Undo { user } => require(
-                self.count_events(user, name).await? == 0,
-                format!("{user:?} has its event again"),
+            AcknowledgedWrite::Undo { user: (user, home) } => require(
+                self.count_events(user, home, name).await? == 0,
+                format!("{user} of {home:?} has its event again"),
             ),
             AcknowledgedWrite::ServerKey { key, is_revoked } => {
                 let backend =

@@ -50,7 +50,7 @@ impl<H: ShopHost> Shop<H> {
         steps.shuffle(dice);
         for route in steps {
             let name = pick_from(&USER_NAMES, dice);
-            self.take_step(route, (name, home), dice).await;
+            self.take_step(route, name, home, dice).await;
         }
         Some(())
     }
@@ -58,7 +58,8 @@ impl<H: ShopHost> Shop<H> {
     async fn take_step(
         &self,
         route: Route,
-        (name, home): (&str, UserHome),
+        name: &str,
+        home: UserHome,
         dice: &mut ChaCha8Rng,
     ) -> Option<Value> {
         let user = self.user(name, home);

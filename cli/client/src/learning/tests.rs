@@ -28,11 +28,12 @@ async fn answer_start(State(answers): State<Arc<Answers>>) -> (StatusCode, Json<
 }
 
 async fn learn(
-    start: (StatusCode, Value),
+    code: StatusCode,
+    body: Value,
     statuses: Vec<Value>,
 ) -> Result<v1::LearningStatus, LearnError> {
     let supervisor = TaskSupervisor::new();
-    let answers = Arc::new(Answers { start, statuses: Mutex::new(statuses) });
+    let answers = Arc::new(Answers { start: (code, body), statuses: Mutex::new(statuses) });
     let app = Router::new()
         .route(LEARNING_PATH, get(answer_status).post(answer_start))
         .with_state(answers);
@@ -61,9 +62,9 @@ async fn a_run_under_way_is_joined() {
     for (code, kind) in [(StatusCode::CONFLICT, "stale"), (StatusCode::FORBIDDEN, "refused")] {
         let running = status("b", "running", "a");
         let statuses = vec![running.clone(), running.clone(), running, status("b", "done", "b")];
-        let joined = learn((code, failure(kind)), statuses).await.unwrap();
+        let joined = learn(code, failure(kind), statuses).await.unwrap();
         assert_eq!(joined.active.unwrap().sha256, "b");
-        let refused = learn((code, failure(kind)), vec![status("a", "done", "a")]).await;
+        let refused = learn(code, failure(kind), vec![status("a", "done", "a")]).await;
         assert!(matches!(refused, Err(LearnError::Client(_))), "{refused:?}");
     }
 }
@@ -72,11 +73,11 @@ async fn a_run_under_way_is_joined() {
 #[tokio::test]
 async fn an_earlier_run_is_not_taken_for_the_new_one() {
     let (old, new) = (status("a", "done", "a"), status("b", "done", "b"));
-    for start in
+    for (code, body) in
         [(StatusCode::OK, old.clone()), (StatusCode::GATEWAY_TIMEOUT, failure("uncertain"))]
     {
         let statuses = vec![old.clone(), old.clone(), status("b", "running", "a"), new.clone()];
-        let learned = learn(start, statuses).await.unwrap();
+        let learned = learn(code, body, statuses).await.unwrap();
         assert_eq!(learned.active.unwrap().sha256, "b");
     }
 }
@@ -101,7 +102,7 @@ async fn lists_from_before_the_run_are_waited_for_also_where_it_lacked_people() 
         both
     };
     let statuses = vec![json!({}), with_lists(""), with_lists("a"), with_lists("c")];
-    let learned = learn((StatusCode::OK, json!({})), statuses).await.unwrap();
+    let learned = learn(StatusCode::OK, json!({}), statuses).await.unwrap();
     assert_eq!(learned.domains[0].nodes[0].lists_run(), "c");
 }
 
@@ -115,6 +116,6 @@ async fn all_circles_are_waited_for_and_one_without_people_is_no_error() {
     for lacks_people in [true, false] {
         let failed = with_other(json!({"phase": "failed", "lacks_people": lacks_people}));
         let statuses = vec![json!({}), with_other(json!({"phase": "running"})), failed];
-        assert_eq!(learn((StatusCode::OK, json!({})), statuses).await.is_ok(), lacks_people);
+        assert_eq!(learn(StatusCode::OK, json!({}), statuses).await.is_ok(), lacks_people);
     }
 }

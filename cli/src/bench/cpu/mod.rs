@@ -42,7 +42,8 @@ async fn wait_for_model(admin: &ApiClient, say: &mut impl FnMut(&str)) -> Result
 /// Sends requests of one kind for a time, and returns their number. No two of a bench have the same `stream`.
 async fn send_requests(
     source: &RequestSource,
-    (mix, stream): (RequestMix, u64),
+    mix: RequestMix,
+    stream: u64,
     time: Duration,
 ) -> Result<u32, BenchError> {
     let end = Instant::now() + time;
@@ -78,7 +79,7 @@ pub(super) async fn measure_requests(
         for ((mix, costs), stream) in RequestMix::ALL.into_iter().zip(&mut costs).zip(&mut streams)
         {
             let before = meter.read_usage().await?;
-            let sent = send_requests(&source, (mix, stream), time).await?;
+            let sent = send_requests(&source, mix, stream, time).await?;
             let usage = meter.read_usage().await?.subtract_usage(&before);
             costs.push(RequestCost::new(mix.describe_request(), &usage, sent, time));
         }

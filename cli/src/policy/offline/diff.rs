@@ -38,7 +38,7 @@ fn compare_files(args: &DiffArgs, report: &mut CommandReport) -> Option<()> {
     let [old, new] =
         [&args.old, &args.new].map(|path| read_with_parents(path, args.packs.as_deref(), report));
     let ((old, old_set), (new, new_set)) = old.zip(new)?;
-    let fields = report.check_file(&args.new, diff_packs((&old, &old_set), (&new, &new_set)))?;
+    let fields = report.check_file(&args.new, diff_packs(&old, &old_set, &new, &new_set))?;
     let title = format!(
         "{} version {} -> {} version {}",
         old.pack(),

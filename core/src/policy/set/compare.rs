@@ -111,8 +111,10 @@ fn list_affected_codes(old: &PackSet, new: &PackSet) -> BTreeSet<Jurisdiction> {
 /// # Errors
 /// [`PackSetErrors`] if a parent is missing, or the parents form a ring.
 pub fn diff_packs(
-    (old, old_set): (&PackFile, &PackSet),
-    (new, new_set): (&PackFile, &PackSet),
+    old: &PackFile,
+    old_set: &PackSet,
+    new: &PackFile,
+    new_set: &PackSet,
 ) -> Result<Vec<FieldChange>, PackSetErrors> {
     let from = old.effective_from().max(new.effective_from());
     let chains =

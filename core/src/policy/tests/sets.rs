@@ -267,7 +267,7 @@ fn changes_are_classified_field_by_field() {
     let old = root("A", 1, "", "[ranking]\nk_min = 10\n[rights]\nerasure_days = 20\n");
     let compare = |more: &str, tables: &str| {
         let new = root("A", 2, more, tables);
-        let changes = diff_packs((&old, &PackSet::empty()), (&new, &PackSet::empty())).unwrap();
+        let changes = diff_packs(&old, &PackSet::empty(), &new, &PackSet::empty()).unwrap();
         let whole =
             changes.iter().fold(StrictnessChange::Same, |whole, one| whole.combine(one.change));
         let changed = changes.iter().filter(|one| one.change != StrictnessChange::Same);
@@ -294,7 +294,7 @@ fn california_tightens_in_2027_and_france_is_laxer_than_germany() {
     let packs = default_packs();
     let get = |id: &str, version| packs.find_pack(&id.parse().unwrap(), version).unwrap();
     let whole = |old: &PackFile, new: &PackFile| {
-        let changes = diff_packs((old, &packs), (new, &packs)).unwrap();
+        let changes = diff_packs(old, &packs, new, &packs).unwrap();
         changes.iter().fold(StrictnessChange::Same, |whole, one| whole.combine(one.change))
     };
     assert_eq!(whole(get("US-CA", Some(3)), get("US-CA", Some(4))), StrictnessChange::Tightening);

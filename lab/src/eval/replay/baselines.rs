@@ -114,8 +114,9 @@ impl LiveBaselines {
         };
         let popular = (0..HALF_LIVES.len()).map(|half_life| place(&[], half_life));
         let rules = RULE_FADES.map(|fade| place(&self.score_by_rules(known, fade), 1));
-        let neighbors =
-            NEIGHBOR_SETTINGS.map(|setting| place(&self.score_by_neighbors(known, setting), 1));
+        let neighbors = NEIGHBOR_SETTINGS.map(|(reach, half_life_days)| {
+            place(&self.score_by_neighbors(known, reach, half_life_days), 1)
+        });
         popular.chain(rules).chain(neighbors).collect()
     }
 
@@ -136,7 +137,7 @@ impl LiveBaselines {
     }
 
     /// Scores as STAN does (Garg et al., SIGIR 2019): similar users vote for their items around the latest shared one.
-    fn score_by_neighbors(&self, known: &[u32], (reach, half_life_days): (f32, f32)) -> Vec<f32> {
+    fn score_by_neighbors(&self, known: &[u32], reach: f32, half_life_days: f32) -> Vec<f32> {
         let mut neighbors: BTreeMap<u32, (f32, usize)> = BTreeMap::new();
         for (back, seed) in known.iter().rev().take(SEEDS_MAX).enumerate() {
             let users = self.users_by_item.get(*seed as usize).into_iter().flatten();

@@ -63,7 +63,9 @@ pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
         let (reader, mut at) = (rng.next_index(readers), visit * DAY_MS / visits_per_day);
         let Some((read, taste)) = read.get_mut(reader).zip(tastes.get(reader)) else { continue };
         let mut before = None;
-        while let Some(article) = choose_article(&articles, (taste, read), before, at, &mut rng) {
+        while let Some(article) =
+            choose_article(&articles, ReaderProfile { taste, read }, before, at, &mut rng)
+        {
             events.push(ReplayEvent::view(reader as u32, article as u32, at));
             read.push(article);
             (before, at) = (articles.get(article), at + 90_000);
@@ -84,9 +86,15 @@ pub(super) fn make_history(size: SiteSize, seed: u64) -> ReplayHistory {
     }
 }
 
+/// The topics that a reader likes, and the articles already read.
+struct ReaderProfile<'a> {
+    taste: &'a [usize; 2],
+    read: &'a [usize],
+}
+
 fn choose_article(
     articles: &[Article],
-    (taste, read): (&[usize; 2], &[usize]),
+    ReaderProfile { taste, read }: ReaderProfile<'_>,
     before: Option<&Article>,
     at: i64,
     rng: &mut SplitMix64,

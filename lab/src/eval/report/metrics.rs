@@ -109,7 +109,7 @@ impl<'a> Evaluator<'a> {
         self.users_by_item.get(item as usize).map_or(0.0, |users| users.len() as f64)
     }
 
-    fn find_similarity(&self, (a, b): (u32, u32), known: &mut PairSimilarities) -> f64 {
+    fn find_similarity(&self, a: u32, b: u32, known: &mut PairSimilarities) -> f64 {
         let users = |item: u32| self.users_by_item.get(item as usize);
         let compute = || users(a).zip(users(b)).map_or(0.0, |(a, b)| cosine_similarity(a, b));
         if self.count_users(a) + self.count_users(b) < KEPT_PAIR_USERS_MIN {
@@ -127,7 +127,7 @@ impl<'a> Evaluator<'a> {
             .iter()
             .enumerate()
             .flat_map(|(at, a)| slate.iter().skip(at + 1).map(move |b| (*a, *b)));
-        let near: f64 = pairs.map(|pair| self.find_similarity(pair, known)).sum();
+        let near: f64 = pairs.map(|(a, b)| self.find_similarity(a, b, known)).sum();
         let count = slate.len() as f64 * (slate.len() as f64 - 1.0) / 2.0;
         if count > 0.0 { 1.0 - near / count } else { 1.0 }
     }

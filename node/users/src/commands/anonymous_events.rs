@@ -53,7 +53,7 @@ pub(crate) fn apply(
             count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
         }
         if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
-            count_pairs(batch, (day, now), &salt, event)?;
+            count_pairs(batch, day, now, &salt, event)?;
         }
     }
     for tally in &tallies {
@@ -97,7 +97,8 @@ fn admit_reaction(
 /// day, so its lines may come in several requests. A user counts once a day for each.
 fn count_pairs(
     batch: &mut CommandBatch<'_, '_>,
-    (day, now): (u32, UnixMillis),
+    day: u32,
+    now: UnixMillis,
     salt: &DataKey,
     event: &AggregateEvent,
 ) -> Result<(), ApplyError> {

@@ -5,14 +5,14 @@ use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
     ChangeOrigin, ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange,
-    TombstoneRow, UsersCommand, UsersRefusal, WrappedKey,
+    TombstoneRow, UsersCommand, UsersRefusal,
 };
 use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::restored_part::{AppliedPart, keep_wishes};
-use super::user_writer::UserWriter;
+use super::user_writer::{ProposedKey, UserWriter};
 use super::{
     anonymous_events, cases, domain_order, erase, event_rows, expire, links, log_heads, orders,
     tallies, user_events,
@@ -150,11 +150,11 @@ fn change_user(
         return Ok(CommandOutcome::default());
     }
     if let Body::Events(linked) = &body {
-        let proposal = (proposed_key, origin);
-        return record_events(batch, &user, proposal, linked, (&erasure, asked_at, now));
+        let context = ChangeContext { proposed_key, origin, erasure: &erasure, asked_at };
+        return record_events(batch, &user, linked, context, now);
     }
     erasure.check_not_erased_since(asked_at)?;
-    let mut writer = UserWriter::open_or_create(batch, &user, (proposed_key, origin), now)?;
+    let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, now)?;
     // An answer of staff is no use by the user.
     if !matches!(&body, Body::Complaint(row) if row.complaint.iter().all(|it| it.text.is_empty())) {
         writer.note_use(now);
@@ -182,9 +182,6 @@ pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
     bytes.map(UserKey::from_bytes).map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
 }
 
-/// The data key that a command brings, wrapped and open.
-type ProposedKey = (WrappedKey, DataKey);
-
 /// Unwraps the command's data key, and opens the body with it.
 fn unseal_change(
     cipher: &RowCipher,
@@ -198,16 +195,25 @@ fn unseal_change(
     let plain = key.open_body(&cipher.body_context(user), sealed)?;
     let body = PersonBody::decode(plain.as_slice())
         .map_err(|_| CommandRefusal::malformed("the body could not be read"))?;
-    Ok(((wrapped, key), body))
+    Ok((ProposedKey { wrapped_key: wrapped, key }, body))
+}
+
+/// The facts that decide whether a change may create its user, and how.
+struct ChangeContext<'a> {
+    proposed_key: ProposedKey,
+    origin: ChangeOrigin,
+    erasure: &'a ErasureRecord,
+    asked_at: UnixMillis,
 }
 
 /// Records the events, except those from before an erasure.
 fn record_events(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    proposal: (ProposedKey, ChangeOrigin),
+
     events: &LinkedEvents,
-    (erasure, asked_at, now): (&ErasureRecord, UnixMillis, UnixMillis),
+    ChangeContext { proposed_key, origin, erasure, asked_at }: ChangeContext<'_>,
+    now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let events_sent = user_events::parse_events(events, batch.log_version(), now)?;
     let sent = events_sent.len();
@@ -230,7 +236,7 @@ fn record_events(
             ..CommandOutcome::default()
         });
     }
-    let mut writer = UserWriter::open_or_create(batch, user, proposal, now)?;
+    let mut writer = UserWriter::open_or_create(batch, user, proposed_key, origin, now)?;
     // Facts alone are a use too, or nothing would ever end them.
     if remaining.is_empty() {
         writer.note_use(now);

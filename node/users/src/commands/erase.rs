@@ -19,7 +19,9 @@ use crate::rows::command_batch::CommandBatch;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged};
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind, erasure_row_key};
-use crate::rows::tombstone::{ErasureRecord, PendingTombstone, find_departure, tombstone_key};
+use crate::rows::tombstone::{
+    ErasureRecord, ErasureStamp, PendingTombstone, find_departure, tombstone_key,
+};
 
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
 const MARKS_MAX: usize = 10_000;
@@ -64,14 +66,8 @@ pub(crate) fn apply(
         ErasureRecord::default()
     };
     let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
-    let tombstone = PendingTombstone::new(
-        batch.cipher,
-        &user,
-        previous,
-        (asked_at, now),
-        erasure_epoch,
-        marks,
-    )?;
+    let stamp = ErasureStamp { asked_at, erased_at: now, erasure_epoch };
+    let tombstone = PendingTombstone::new(batch.cipher, &user, previous, stamp, marks)?;
     let mut row = ErasureRow {
         format: FORMAT,
         asked_ms: asked_at.0,

@@ -53,7 +53,7 @@ pub(super) fn apply(
         }
         // A user who can't be read does not stop the others.
         batch.try_part(|batch| {
-            expire_user(batch, &user, (due, now), change.is_reset, &mut progress)
+            expire_user(batch, &user, due, now, change.is_reset, &mut progress)
         })?;
     }
     for key in &change.rows {
@@ -84,7 +84,8 @@ pub(super) fn apply(
 fn expire_user(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    (due, now): (&ExpireUser, UnixMillis),
+    due: &ExpireUser,
+    now: UnixMillis,
     is_reset: bool,
     progress: &mut ExpiryProgress,
 ) -> Result<(), ApplyError> {

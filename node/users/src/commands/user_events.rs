@@ -61,8 +61,7 @@ pub(super) fn apply(
 ) -> Result<CommandOutcome, ApplyError> {
     if let Some(stated) = &command.facts {
         let stored = writer.read_facts(batch)?;
-        let merged =
-            merge_facts((stored.as_ref(), writer.role()), stated, batch.log_version(), now)?;
+        let merged = merge_facts(stored.as_ref(), writer.role(), stated, batch.log_version(), now)?;
         // A token has stated them now, however old its events are.
         if stated.stated_ms != 0 {
             writer.note_use(now);

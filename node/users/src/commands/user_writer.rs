@@ -29,6 +29,12 @@ use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
 use crate::rows::tombstone::{find_departure, tombstone_key};
 
+/// The data key that a command brings, wrapped and open.
+pub(super) struct ProposedKey {
+    pub(super) wrapped_key: WrappedKey,
+    pub(super) key: DataKey,
+}
+
 /// The events of a bucket that the command has read.
 #[derive(Default)]
 pub(super) struct OpenBucket {
@@ -92,7 +98,8 @@ impl UserWriter {
     pub(super) fn open_or_create(
         batch: &mut CommandBatch<'_, '_>,
         user: &UserKey,
-        (proposed_key, origin): ((WrappedKey, DataKey), ChangeOrigin),
+        proposed_key: ProposedKey,
+        origin: ChangeOrigin,
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
         let mut writer = match Self::open(batch, user)? {
@@ -120,7 +127,7 @@ impl UserWriter {
     fn create(
         batch: &mut CommandBatch<'_, '_>,
         user: &UserKey,
-        (wrapped_key, key): (WrappedKey, DataKey),
+        ProposedKey { wrapped_key, key }: ProposedKey,
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
         let mut head = (batch.log_version() >= LogVersion::EXPIRY).then(UserHead::default);

@@ -108,7 +108,8 @@ impl StoredRequestFacts {
 
 /// Returns the stored facts after a command that states some.
 pub(crate) fn merge_facts(
-    (stored, role): (Option<&DecisionFacts>, UserRole),
+    stored: Option<&DecisionFacts>,
+    role: UserRole,
     facts: &DecisionFacts,
     log_version: LogVersion,
     now: UnixMillis,

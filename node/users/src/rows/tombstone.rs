@@ -123,6 +123,13 @@ fn erased_event_mark_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
     mark_key(day, &key.keyed_hash("erased event", &[id.as_str().as_bytes()]))
 }
 
+/// The times of an erasure, and the epoch that it begins.
+pub(crate) struct ErasureStamp {
+    pub(crate) asked_at: UnixMillis,
+    pub(crate) erased_at: UnixMillis,
+    pub(crate) erasure_epoch: u64,
+}
+
 /// A tombstone that an erasure is about to write.
 pub(crate) struct PendingTombstone {
     row: TombstoneRow,
@@ -136,8 +143,7 @@ impl PendingTombstone {
         cipher: &RowCipher,
         user: &UserKey,
         previous: ErasureRecord,
-        (asked_at, erased_at): (UnixMillis, UnixMillis),
-        erasure_epoch: u64,
+        ErasureStamp { asked_at, erased_at, erasure_epoch }: ErasureStamp,
         proposed: &WrappedKey,
     ) -> Result<Self, SealError> {
         let existing = previous.row.and_then(|row| row.marks).zip(previous.marks_key);

@@ -11,8 +11,10 @@ use crate::recommend::{KeptHistory, PopularItems};
 /// Asks with what earlier requests have kept, and without it.
 fn rank_twice(
     catalog: &ItemCatalog,
-    (history, popular): (&KeptHistory, &PopularItems),
-    (decision, asked): (&Decision, serde_json::Value),
+    history: &KeptHistory,
+    popular: &PopularItems,
+    decision: &Decision,
+    asked: serde_json::Value,
     counts: &[(ItemId, f64)],
 ) -> [RankingResult; 2] {
     let (query, location) =
@@ -59,7 +61,7 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
             "context": {"item": items(5, 2).pop(), "category": format!("c{}", draw(6, 7))},
         });
         let (history, decision) = (&histories[draw(7, 2)], &decisions[draw(8, 10) / 9]);
-        let [kept, fresh] = rank_twice(&catalog, (history, &popular), (decision, asked), &counts);
+        let [kept, fresh] = rank_twice(&catalog, history, &popular, decision, asked, &counts);
         assert!(kept == fresh && !kept.items.is_empty(), "request {number}");
     }
     assert!(histories.iter().any(|history: &KeptHistory| history.count_derived_bytes() > 1000));
@@ -72,7 +74,7 @@ fn a_new_item_in_the_row_of_a_deleted_one_is_neither_seen_nor_popular() {
     let (counts, decision) = ([(name(1), 5.0)], decided(agreeing()));
     let (history, popular) = (liked(&[1]).into(), counts.to_vec().into());
     let rank = |replica: &CatalogReplica| {
-        rank_twice(&replica.catalog, (&history, &popular), (&decision, json!({})), &counts)
+        rank_twice(&replica.catalog, &history, &popular, &decision, json!({}), &counts)
     };
     assert_eq!(rank(&replica)[0].items.len(), 1);
     replica.delete_item(name(1).as_str());
