@@ -55,7 +55,7 @@ pub(super) fn parse_pack(text: &str) -> Result<PackFile, PackErrors> {
 impl PackFile {
     /// Returns the line and column of the first of `keys` that the head or a rule has.
     pub(crate) fn locate_key(&self, keys: &[&str]) -> Option<(usize, usize)> {
-        let (mut reader, document) = open_document(&self.text).ok()?;
+        let (reader, document) = open_document(&self.text).ok()?;
         let head = document.get_ref();
         let rules = head.get("rules").and_then(|rules| rules.get_ref().as_array());
         let rules = || rules.into_iter().flatten().filter_map(|rule| rule.get_ref().as_table());
@@ -63,8 +63,8 @@ impl PackFile {
             rules().filter_map(|rule| rule.get(key)).find(|found| !found.get_ref().is_integer())
         };
         let found = keys.iter().find_map(|key| head.get(*key).or_else(|| in_rules(key)))?;
-        reader.report_error(found.span().start, "", "", String::new());
-        reader.into_errors().first().map(|error| (error.line, error.column))
+        let at = found.span().start;
+        Some((reader.line_number(at), reader.column_number(at)))
     }
 }
 

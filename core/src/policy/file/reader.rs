@@ -100,6 +100,12 @@ impl<'t> PackReader<'t> {
         self.line_ends.partition_point(|end| *end < at) + 1
     }
 
+    /// Returns the column of a byte offset, in characters from 1.
+    pub(super) fn column_number(&self, at: usize) -> usize {
+        let before = self.text.get(..at).unwrap_or(self.text);
+        before.rsplit('\n').next().unwrap_or_default().chars().count() + 1
+    }
+
     /// Records an error at a byte offset.
     pub(super) fn report_error(
         &mut self,
@@ -111,11 +117,9 @@ impl<'t> PackReader<'t> {
         if self.errors.len() >= ERRORS_MAX {
             return;
         }
-        let before = self.text.get(..at).unwrap_or(self.text);
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
         self.errors.push(PackError {
             line: self.line_number(at),
-            column,
+            column: self.column_number(at),
             field: display_path.to_owned(),
             meaning: schema::describe_field(self.fields, path),
             message,
