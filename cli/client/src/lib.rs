@@ -9,6 +9,7 @@ pub mod dev;
 mod error;
 pub mod learning;
 mod response;
+mod retry;
 pub mod staff_key;
 mod token_source;
 
@@ -16,3 +17,4 @@ pub use api::{ApiClient, encode_lines};
 pub use args::RouterArgs;
 pub use error::ClientError;
 pub use response::{RawResponse, parse_response};
+pub use retry::RetryBackoff;

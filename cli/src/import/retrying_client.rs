@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bailiwick_cli_client::{ApiClient, ClientError, RouterArgs, encode_lines, parse_response};
+use bailiwick_cli_client::{ApiClient, RetryBackoff, RouterArgs, encode_lines, parse_response};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::v1;
 use bytes::Bytes;
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderValue, Method, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,8 +18,6 @@ use super::error::ImportError;
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A call is repeated for this long. An election or a restart takes less.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 const JSON: &str = "application/json";
 
 /// One client for each token.
@@ -99,7 +97,7 @@ impl RetryingClient {
     ) -> Result<A, ImportError> {
         let client =
             self.client.with_header(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
-        let (began, mut pause) = (Instant::now(), RETRY_PAUSE_MIN);
+        let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
         loop {
             let response = client.send(method.clone(), path, body.clone()).await;
             self.has_answered.fetch_or(response.is_ok(), Ordering::Relaxed);
@@ -107,30 +105,10 @@ impl RetryingClient {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            let asked_pause = self
-                .find_retry_pause(&error)
-                .filter(|_| began.elapsed() < RETRY_TIME_MAX)
-                .ok_or(error)?;
-            tokio::time::sleep(pause.max(asked_pause).min(RETRY_PAUSE_MAX)).await;
-            pause *= 2;
-        }
-    }
-
-    /// Returns the pause that the router asks for, or `None` if a second try can't help.
-    fn find_retry_pause(&self, error: &ClientError) -> Option<Duration> {
-        match error {
-            ClientError::Unreachable { .. } | ClientError::Timeout { .. } => {
-                self.has_answered.load(Ordering::Relaxed).then_some(Duration::ZERO)
+            if !self.has_answered.load(Ordering::Relaxed) {
+                return Err(error.into());
             }
-            ClientError::Failed {
-                status:
-                    StatusCode::TOO_MANY_REQUESTS
-                    | StatusCode::BAD_GATEWAY
-                    | StatusCode::SERVICE_UNAVAILABLE
-                    | StatusCode::GATEWAY_TIMEOUT,
-                failure,
-            } => Some(failure.retry_after.unwrap_or_default()),
-            _ => None,
+            backoff.wait_for_retry(error).await?;
         }
     }
 }

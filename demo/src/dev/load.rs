@@ -5,8 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use bailiwick_cli_client::dev::{DevTokenMinter, StateLayout};
-use bailiwick_cli_client::{ApiClient, ClientError};
-use bailiwick_core::error_kind::ErrorKind::{Overloaded, Unavailable, Uncertain};
+use bailiwick_cli_client::{ApiClient, ClientError, RetryBackoff};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{
     Consent, EventPlacement, PackFile, PackSet, PackSource, PersonalizationToggle, RequestFacts,
@@ -36,8 +35,8 @@ const EVENTS_PER_REQUEST: usize = 500;
 const CONCURRENT_USERS_MAX: usize = 4;
 /// The deadline of a request. The machine is busy while it loads.
 const DEADLINE: Duration = Duration::from_secs(30);
-/// The pauses before a request is sent again.
-const RETRY_PAUSES_MS: [u64; 6] = [50, 250, 1000, 2000, 4000, 8000];
+/// A request is repeated for this long. Other programs can keep the machine busy for minutes.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Reads the requested data set, before anything starts.
 pub(super) fn read_dataset(
@@ -182,15 +181,13 @@ fn create_client(url: &str, token: &str) -> Result<ApiClient, DevError> {
 async fn send_with_retries<T>(
     send: impl AsyncFn() -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
-    for pause_ms in RETRY_PAUSES_MS {
+    let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
+    loop {
         match send().await {
-            Err(error) if matches!(error.kind(), Overloaded | Unavailable | Uncertain) => {
-                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-            }
-            answer => return answer,
+            Ok(answer) => return Ok(answer),
+            Err(error) => backoff.wait_for_retry(error).await?,
         }
     }
-    send().await
 }
 
 async fn put_items(
@@ -326,7 +323,32 @@ async fn put_consent(
 mod tests {
     use std::cell::Cell;
 
+    use bailiwick_cli_client::{RawResponse, parse_response};
+    use tokio::time::Instant;
+
     use super::*;
+
+    /// Sends a request to a cluster that answers with `status` for `busy_time`.
+    async fn send_while_busy(status: u16, busy_time: Duration) -> Result<(), ClientError> {
+        let began = Instant::now();
+        let busy = RawResponse {
+            status: http::StatusCode::from_u16(status).unwrap(),
+            headers: http::HeaderMap::new(),
+            body: bytes::Bytes::new(),
+        };
+        let send =
+            async || if began.elapsed() < busy_time { parse_response(&busy) } else { Ok(()) };
+        send_with_retries(send).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_cluster_is_waited_for_within_a_bound() {
+        for status in [429, 503, 504] {
+            assert!(send_while_busy(status, Duration::from_secs(120)).await.is_ok(), "{status}");
+            assert!(send_while_busy(status, RETRY_TIME_MAX * 2).await.is_err(), "{status}");
+        }
+        assert!(send_while_busy(400, Duration::from_secs(1)).await.is_err());
+    }
 
     #[tokio::test]
     async fn a_timeout_is_retried_and_a_bad_request_is_not() {
