@@ -72,6 +72,7 @@ enum CliCommand {
 #[must_use]
 pub fn main() -> ExitCode {
     crate::allocator::configure_purge();
+    crate::open_files::raise_limit();
     let Cli { command, log_format } = Cli::parse();
     let is_server =
         matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_));

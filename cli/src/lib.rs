@@ -7,6 +7,7 @@ pub mod command;
 mod import;
 mod learn;
 mod machine;
+mod open_files;
 pub mod pki;
 pub mod policy;
 mod rights;
