@@ -4,7 +4,11 @@
 //! A run puts a [`workload`] of users and items on a cluster, and keeps all acknowledgments in a [`write_history`].
 //! It injects faults ([`power_loss`], [`process_faults`]) and then checks every promise in [`invariants`]. A
 //! [`report`] shows the findings.
+//!
+//! The crate needs Linux's namespaces, timers and system calls. On other systems it is empty.
+#![cfg(target_os = "linux")]
 
+pub mod command;
 pub mod disk;
 pub mod domain_outage;
 pub mod error;

@@ -1,4 +1,5 @@
 //! The memory that installing a snapshot takes. The peak is that of the process, so this test has a program of its own.
+#![cfg(target_os = "linux")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

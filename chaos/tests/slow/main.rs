@@ -1,4 +1,5 @@
 //! Runs of `bailiwick-chaos` that are short enough for every change.
+#![cfg(target_os = "linux")]
 #![allow(
     unreachable_pub,
     clippy::unwrap_used,
