@@ -38,8 +38,8 @@ pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};
 pub use named_user::{claim_to_header, read_named_user};
 pub use server_keys::{
-    KeyMode, KeyUse, generate_server_key, is_server_key, mint_domain_token, mint_user_token,
-    refuse_without_key,
+    KeyMode, KeyUse, TokenUser, generate_server_key, is_server_key, mint_domain_token,
+    mint_user_token, refuse_without_key,
 };
 pub use settings::{RawTokens, SettingProblem, TokenSettings};
 pub use verifier::TokenVerifier;

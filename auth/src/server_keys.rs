@@ -126,11 +126,22 @@ pub fn mint_user_token(
     sign_claims(claims, sign)
 }
 
+/// The user whom a domain's token names.
+#[derive(Clone, Copy)]
+pub struct TokenUser<'a> {
+    /// The issuer that knows the user.
+    pub issuer: &'a Issuer,
+    /// The user's id at that issuer.
+    pub subject: &'a Subject,
+    /// The user's home.
+    pub home: &'a Jurisdiction,
+}
+
 /// Returns a token that a domain mints for one of its users, who counts as an adult.
 #[must_use]
 pub fn mint_domain_token(
     domain: &DomainId,
-    (issuer, subject, home): (&Issuer, &Subject, &Jurisdiction),
+    TokenUser { issuer, subject, home }: TokenUser<'_>,
     scope: &str,
     now: UnixMillis,
     sign: impl Fn(&str) -> Vec<u8>,

@@ -1,7 +1,8 @@
 //! Server keys at a node: it keeps each to the users of its domain, and mints their tokens.
 
 use bailiwick_auth::{
-    KeyMode, TokenScope, VerifiedToken, mint_domain_token, mint_user_token, refuse_without_key,
+    KeyMode, TokenScope, TokenUser, VerifiedToken, mint_domain_token, mint_user_token,
+    refuse_without_key,
 };
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
@@ -71,6 +72,8 @@ impl ServiceContext {
         scope: &str,
     ) -> String {
         let sign = |input: &str| self.keys.signer.sign_token(input);
+        let (issuer, subject, home) = user;
+        let user = TokenUser { issuer, subject, home };
         mint_domain_token(self.domain(), user, scope, self.now(), sign)
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bailiwick_auth::mint_domain_token;
+use bailiwick_auth::{TokenUser, mint_domain_token};
 use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainSigner, SigningKey};
 use bailiwick_proto::edge::operation::Action;
@@ -48,7 +48,11 @@ async fn ask(
 }
 
 fn mint_token(world: &TestCluster, signer: &DomainSigner) -> String {
-    let user = (&ISSUER.parse().unwrap(), &"anna".parse().unwrap(), &"EU-DE".parse().unwrap());
+    let user = TokenUser {
+        issuer: &ISSUER.parse().unwrap(),
+        subject: &"anna".parse().unwrap(),
+        home: &"EU-DE".parse().unwrap(),
+    };
     let sign = |input: &str| signer.sign_token(input);
     mint_domain_token(&"eu".parse().unwrap(), user, "recommend", world.clock()(), sign)
 }

@@ -129,6 +129,16 @@ impl UserHistory {
     }
 }
 
+/// The rows of one users group that training reads.
+pub struct GroupRows<'a> {
+    /// The reader of the rows.
+    pub reader: &'a RowReader,
+    /// The cipher that opens them.
+    pub cipher: &'a RowCipher,
+    /// The number of groups that share the bound on interactions.
+    pub group_count: usize,
+}
+
 /// The users of some groups who may be learned from, and the number of those who have gone since the served model.
 #[derive(Default)]
 pub struct DomainHistories {
@@ -143,7 +153,7 @@ impl DomainHistories {
     /// # Errors
     /// [`TrainingDataError`]. A user who can't be read is left out; the daily scan reports that.
     pub fn read_group(
-        (reader, cipher, group_count): (&RowReader, &RowCipher, usize),
+        GroupRows { reader, cipher, group_count }: GroupRows<'_>,
         local_domain: &LocalDomain,
         numbering: &ItemNumbering,
         permits: &dyn Fn(&TrainingProfile) -> bool,

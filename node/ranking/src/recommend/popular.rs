@@ -109,10 +109,12 @@ impl PopularityCache {
     /// counts are never older than the lists.
     pub fn get_or_compute(
         &self,
-        floor: (u32, bool),
+        k_min: u32,
+        has_rough_counts: bool,
         lists_ms: i64,
         compute: impl FnOnce() -> Vec<(ItemId, f64)>,
     ) -> Arc<PopularItems> {
+        let floor = (k_min, has_rough_counts);
         let began = Instant::now();
         if let Some((made, beside, list)) = self.lists.lock().get_mut(&floor)
             && *beside == lists_ms

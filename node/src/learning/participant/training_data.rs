@@ -13,7 +13,8 @@ use bailiwick_learning::{
 };
 use bailiwick_node_users::read::RowReader;
 use bailiwick_node_users::training::{
-    DepartedUsers, DomainHistories, TrainingDataError, UserHistory, build_matrix, may_train_on,
+    DepartedUsers, DomainHistories, GroupRows, TrainingDataError, UserHistory, build_matrix,
+    may_train_on,
 };
 use bailiwick_node_users::{RowCipher, TrainingProfile};
 use bailiwick_proto::failure::Failure;
@@ -211,7 +212,7 @@ impl FederatedLearning {
             decide_with(&resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
         };
         DomainHistories::read_group(
-            (rows, cipher, self.shards.parts.len()),
+            GroupRows { reader: rows, cipher, group_count: self.shards.parts.len() },
             &self.local_domain,
             numbering,
             &permits,

@@ -33,7 +33,13 @@ impl EventService {
         shard.group.require_log_version(LogVersion::REPORT)?;
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
-            shard.builder.record_tallies(shard.group.reader(), changes, retry_time(now, attempt))
+            let (tallies, census) = changes;
+            shard.builder.record_tallies(
+                shard.group.reader(),
+                tallies,
+                census,
+                retry_time(now, attempt),
+            )
         };
         let target = (shard, self.context.time_limits.events_timeout);
         let proposed =

@@ -143,9 +143,8 @@ impl DecisionFinder {
                 subjects.extend(names?);
             }
         }
-        let scan = move || {
-            find_decisions(&dir, (&subjects, search.before_ms), || Instant::now() < deadline)
-        };
+        let scan =
+            move || find_decisions(&dir, &subjects, search.before_ms, || Instant::now() < deadline);
         self.scans.run_scan(scan).await?.map_err(|error| {
             tracing::warn!(%error, "the decision log can't be searched");
             Failure::broken(error)

@@ -349,7 +349,8 @@ impl RecommendService {
             released
         };
         self.popularity_cache.get_or_compute(
-            (k_min, rough.is_some()),
+            k_min,
+            rough.is_some(),
             lists.as_ref().map_or(0, |lists| lists.stamp.built_ms),
             release,
         )

@@ -376,7 +376,8 @@ impl UserAccess {
         let (user, audience) = caller.receipt_subject()?;
         let toggle = known.toggle_for_events(caller.issued_by());
         let choices = ConsentState { toggle, ..known.choices.clone() };
-        let vouched = (&choices, known.child_age().map(|(band, _)| band));
+        let child_age = known.child_age().map(|(band, _)| band);
+        let vouched = users::consent_receipt::ReceiptFacts { state: &choices, child_age };
         Some(self.context.keys.receipt_signer().sign_receipt(
             vouched,
             blocked,

@@ -365,7 +365,8 @@ impl CommandBuilder {
     pub fn record_tallies(
         &self,
         reader: &RowReader,
-        (tallies, census): (&[TallyChange], &[CensusRow]),
+        tallies: &[TallyChange],
+        census: &[CensusRow],
         now: UnixMillis,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_aggregate(reader, now, |salt| {

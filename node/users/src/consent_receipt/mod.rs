@@ -95,6 +95,15 @@ impl ReceiptError {
     }
 }
 
+/// The facts about a user that a receipt vouches for.
+#[derive(Clone, Copy)]
+pub struct ReceiptFacts<'a> {
+    /// The user's choices.
+    pub state: &'a ConsentState,
+    /// The age, if the user is a child.
+    pub child_age: Option<AgeBand>,
+}
+
 /// Signs the receipts of a domain's users.
 #[derive(Debug)]
 pub struct ReceiptSigner {
@@ -136,7 +145,7 @@ impl ReceiptSigner {
     #[must_use]
     pub fn sign_receipt(
         &self,
-        (state, child_age): (&ConsentState, Option<AgeBand>),
+        ReceiptFacts { state, child_age }: ReceiptFacts<'_>,
         blocked: &[BlockedItem],
         user_digest: &UserDigest,
         audience: &str,

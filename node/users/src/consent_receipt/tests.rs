@@ -10,6 +10,10 @@ fn domain(text: &str) -> DomainId {
     text.parse().unwrap()
 }
 
+fn adult_with(state: &ConsentState) -> ReceiptFacts<'_> {
+    ReceiptFacts { state, child_age: None }
+}
+
 fn signer(name: &str, seed: u8) -> ReceiptSigner {
     ReceiptSigner::new(domain(name), &SecretKey::new([seed; 32])).unwrap()
 }
@@ -49,7 +53,7 @@ fn check(choices: [&str; 3], minutes: i64, expected: [&str; 3]) {
     let blocked = [BlockedItem { item: "13".parse().unwrap(), at: ISSUED }];
     let state = state(consent, sensitive, toggle);
     let text =
-        signer("eu", 1).sign_receipt((&state, None), &blocked, &person("alice"), "app", ISSUED);
+        signer("eu", 1).sign_receipt(adult_with(&state), &blocked, &person("alice"), "app", ISSUED);
     let claims = verify(&text, ISSUED.plus_ms(minutes * MINUTE)).unwrap();
     let found = [claims.consent.as_str(), claims.sensitive.as_str(), claims.toggle.as_str()];
     assert_eq!(found, expected, "{choices:?} after {minutes} min");
@@ -74,7 +78,8 @@ fn grants_expire_and_refusals_do_not() {
 #[test]
 fn clocks_may_differ_a_little() {
     let state = state("granted", "unset", "unset");
-    let text = signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), "app", ISSUED);
+    let text =
+        signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), "app", ISSUED);
     let at = |ms| verify(&text, ISSUED.plus_ms(ms)).unwrap().freshness;
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX), ReceiptFreshness::Fresh);
     assert_eq!(at(-limits::CLOCK_SKEW_MS_MAX - 1), ReceiptFreshness::Untimely);
@@ -88,7 +93,7 @@ fn clocks_may_differ_a_little() {
 fn only_home_speaks_for_a_person_and_only_to_their_app() {
     let state = state("granted", "unset", "unset");
     let issue = |signer: ReceiptSigner, subject, audience| {
-        signer.sign_receipt((&state, None), &[], &person(subject), audience, ISSUED)
+        signer.sign_receipt(adult_with(&state), &[], &person(subject), audience, ISSUED)
     };
     let refused = |text: String| verify(&text, ISSUED).unwrap_err();
     assert_eq!(refused(issue(signer("eu", 1), "bob", "app")), ReceiptError::WrongUser);
@@ -108,7 +113,7 @@ fn a_receipt_for_a_long_audience_is_accepted() {
     let check = |signed: &str, sent: &str, accepted: bool| {
         let state = state("granted", "unset", "unset");
         let text =
-            signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), signed, ISSUED);
+            signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), signed, ISSUED);
         let (person, home) = (person("alice"), domain("eu"));
         let expected = ExpectedSubject { user_digest: &person, home: &home, audience: sent };
         assert_eq!(keys().verify(&text, &expected, ISSUED).is_ok(), accepted, "{sent}");
@@ -122,7 +127,8 @@ fn a_receipt_for_a_long_audience_is_accepted() {
 #[test]
 fn a_receipt_can_not_be_changed() {
     let state = state("refused", "no", "off");
-    let text = signer("eu", 1).sign_receipt((&state, None), &[], &person("alice"), "app", ISSUED);
+    let text =
+        signer("eu", 1).sign_receipt(adult_with(&state), &[], &person("alice"), "app", ISSUED);
     let bytes = URL_SAFE_NO_PAD.decode(&text).unwrap();
     for at in 0..bytes.len() {
         let mut forged = bytes.clone();
@@ -146,7 +152,7 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
         let audience = "a".repeat(300);
         let state = state("granted", "unset", "unset");
         let text = signer("eu", 1).sign_receipt(
-            (&state, None),
+            adult_with(&state),
             &blocked,
             &person("alice"),
             &audience,
@@ -169,7 +175,8 @@ fn the_newest_blocks_fit_and_the_text_stays_bounded() {
 #[test]
 fn a_receipt_under_a_replaced_key_grants_nothing_and_still_restricts() {
     let choices = state("granted", "no", "off");
-    let text = signer("eu", 9).sign_receipt((&choices, None), &[], &person("alice"), "app", ISSUED);
+    let text =
+        signer("eu", 9).sign_receipt(adult_with(&choices), &[], &person("alice"), "app", ISSUED);
     let claims = verify(&text, ISSUED).unwrap();
     assert_eq!(claims.freshness, ReceiptFreshness::Untimely);
     assert_eq!(

@@ -18,7 +18,8 @@ const DISORDER_MS_MAX: i64 = 10_000;
 /// that the user may have in a record.
 pub fn find_decisions(
     dir: &Path,
-    (subjects, before_ms): (&[Vec<u8>], i64),
+    subjects: &[Vec<u8>],
+    before_ms: i64,
     has_time: impl Fn() -> bool,
 ) -> Result<FoundDecisions, ChainError> {
     let (mut found, subjects) =
@@ -27,7 +28,7 @@ pub fn find_decisions(
         found.members.extend(read_member_ids(log));
         let files = list_record_files(log).map_err(ChainError::io(log))?;
         for series in files.chunk_by(|(one, _), (next, _)| one.log_days == next.log_days) {
-            search_series(series, (&subjects, before_ms), &has_time, &mut found)?;
+            search_series(series, &subjects, before_ms, &has_time, &mut found)?;
         }
     }
     Ok(found)
@@ -35,7 +36,8 @@ pub fn find_decisions(
 
 fn search_series(
     files: &[(LogFileName, PathBuf)],
-    (subjects, before_ms): (&BTreeSet<&[u8]>, i64),
+    subjects: &BTreeSet<&[u8]>,
+    before_ms: i64,
     has_time: impl Fn() -> bool,
     found: &mut FoundDecisions,
 ) -> Result<(), ChainError> {
@@ -103,7 +105,7 @@ mod tests {
             let (mut before_ms, mut searches, mut records) = (i64::MAX, 0, 0);
             while before_ms > 0 {
                 let found =
-                    find_decisions(dir.path(), (&[vec![1; 8]], before_ms), || has_time).unwrap();
+                    find_decisions(dir.path(), &[vec![1; 8]], before_ms, || has_time).unwrap();
                 assert_eq!(found.members, [1, 2]);
                 records +=
                     found.records.iter().filter(|record| record.at_ms >= found.since_ms).count();

@@ -218,7 +218,7 @@ fn a_list_takes_no_more_reactions_than_it_had_items() {
             list_mark,
             people: vec![],
         };
-        let command = replica.builder.record_tallies(&replica.reader(), (&[click], &[]), NOW);
+        let command = replica.builder.record_tallies(&replica.reader(), &[click], &[], NOW);
         replica.apply(command.unwrap()).unwrap().accepted
     });
     assert_eq!(accepted, [1, 0, 1, 0, 1]);

@@ -13,7 +13,7 @@ use bailiwick_learning::{
 };
 
 use crate::testing::{NOW, UsersReplica, test_event, test_user_key, unpin_bytes};
-use crate::training::{DepartedUsers, DomainHistories, build_matrix, may_train_on};
+use crate::training::{DepartedUsers, DomainHistories, GroupRows, build_matrix, may_train_on};
 use crate::{
     ConsentPatch, ConsentState, CountingPolicy, StoredRequestFacts, UserErasure, UserEvent,
 };
@@ -103,7 +103,7 @@ fn read_by(
         may_train_on(&law(&person.facts.home), person, &local_domain, total_epsilon)
     };
     let people = DomainHistories::read_group(
-        (&replica.reader(), &replica.cipher, 1),
+        GroupRows { reader: &replica.reader(), cipher: &replica.cipher, group_count: 1 },
         &local_domain,
         &numbering,
         &permits,
