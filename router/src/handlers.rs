@@ -159,7 +159,7 @@ impl RouterState {
         let (view, place) = (self.cluster_view.current(), &admitted.location);
         let today = admitted.received_at.utc_date().unwrap_or_default();
         let nearest =
-            view.resolve_law(place, place, (today, admitted.started_at)).location.domain.clone();
+            view.resolve_law(place, place, today, admitted.started_at).location.domain.clone();
         let (mut domains, up) = (view.domains_by_latency(), view.reachable_domains());
         domains.sort_by_key(|domain| {
             (!up.contains(domain), Some(domain) != nearest.as_ref(), *domain != self.local_domain)

@@ -409,7 +409,7 @@ fn resolve_law(
     let home = admitted.verified.as_ref().map_or(&admitted.location, |verified| &verified.home);
     // No pack is in force on a date outside the calendar.
     let on = now.utc_date().unwrap_or(jiff::civil::Date::MIN);
-    view.resolve_law(home, &admitted.location, (on, admitted.started_at))
+    view.resolve_law(home, &admitted.location, on, admitted.started_at)
 }
 
 fn choose_purpose(

@@ -111,7 +111,8 @@ impl GroupLayout {
     pub(super) fn divide_group(
         &self,
         store: &StateStore,
-        (ring, secret): (&Arc<dyn KeyRing>, &DomainSecret),
+        ring: &Arc<dyn KeyRing>,
+        secret: &DomainSecret,
         parent: &GroupId,
         lineage: LineageRow,
     ) -> Result<Vec<GroupId>, BackupError> {

@@ -224,9 +224,14 @@ impl NodeRestore {
             self.layout.check_lineage(first.as_ref(), lineage.as_ref())?;
             if self.layout.is_division() {
                 log_id.index = first_index;
-                let (lineage, keys) =
-                    (self.layout.extend_lineage(lineage, log_id.index), (&self.ring, &self.secret));
-                let heirs = self.layout.divide_group(&self.store, keys, group, lineage)?;
+                let lineage = self.layout.extend_lineage(lineage, log_id.index);
+                let heirs = self.layout.divide_group(
+                    &self.store,
+                    &self.ring,
+                    &self.secret,
+                    group,
+                    lineage,
+                )?;
                 for heir in &heirs {
                     let opened = self.open_replica(heir, None)?;
                     self.take_over(heir, opened, log_id).await.map_err(BackupError::other)?;
@@ -265,7 +270,7 @@ impl NodeRestore {
                 .build_machine(group),
         };
         let (version, executor) = (LogVersion::NEWEST, BlockingExecutor::Pool);
-        open_group(&self.log, &self.store, (group.clone(), rules), version, executor)
+        open_group(&self.log, &self.store, group.clone(), rules, version, executor)
             .map_err(BackupError::other)
     }
 

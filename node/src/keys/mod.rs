@@ -64,7 +64,8 @@ impl ReplaceableKeys {
     pub(crate) fn new(
         domain: &DomainId,
         folder: KeyFolder,
-        (first, cluster_secret): (&DomainKeys, &SecretKey),
+        first: &DomainKeys,
+        cluster_secret: &SecretKey,
         control: &Arc<ControlState>,
         clock: Clock,
     ) -> Result<Self, SealError> {

@@ -139,14 +139,12 @@ pub(crate) struct UpdateAssembler {
 
 impl UpdateAssembler {
     /// Creates an assembler for an update of `items` x `dimensions` with these quantization steps.
-    pub(crate) fn new(
-        (items, dimensions): (usize, usize),
-        fineness: [QuantizationStep; 2],
-    ) -> Self {
+    pub(crate) fn new(shape: (usize, usize), fineness: [QuantizationStep; 2]) -> Self {
+        let (items, dimensions) = shape;
         let block = items.saturating_mul(dimensions);
         let words = BlockAssembler::new([block, block]);
         let numbers = BlockAssembler::new([QuantizedUpdate::counts_and_checksums_len()]);
-        Self { shape: (items, dimensions), fineness, words, numbers }
+        Self { shape, fineness, words, numbers }
     }
 
     pub(crate) fn is_incomplete(&self) -> bool {
@@ -190,9 +188,10 @@ pub(crate) struct ModelAssembler {
 
 impl ModelAssembler {
     /// Creates an assembler for a model of `items` x `dimensions`.
-    pub(crate) fn new((items, dimensions): (usize, usize)) -> Self {
+    pub(crate) fn new(shape: (usize, usize)) -> Self {
+        let (items, dimensions) = shape;
         let block = items.saturating_mul(dimensions);
-        Self { shape: (items, dimensions), values: BlockAssembler::new([block, block]) }
+        Self { shape, values: BlockAssembler::new([block, block]) }
     }
 
     pub(crate) fn is_incomplete(&self) -> bool {

@@ -114,15 +114,22 @@ pub struct LocalMachine {
     router_calls: Mutex<BTreeMap<String, Instant>>,
 }
 
+/// The keys that a node reads at its start.
+pub(crate) struct MachineKeys<'a> {
+    pub(crate) key_ring: Arc<KekRing>,
+    pub(crate) cluster_key: &'a SecretKey,
+    pub(crate) replaceable: ReplaceableKeys,
+}
+
 impl LocalMachine {
     pub(crate) fn new(
         config: &NodeConfig,
-        (key_ring, cluster_key): (Arc<KekRing>, &SecretKey),
-        keys: ReplaceableKeys,
+        keys: MachineKeys<'_>,
         disk_history: DiskHistory,
         trust: SharedTrust,
         certificates: Option<Arc<ProcessCertificates>>,
     ) -> Self {
+        let MachineKeys { key_ring, cluster_key, replaceable } = keys;
         let settings = [
             ("edge", format!("{:?}", config.edge_url)),
             (
@@ -137,7 +144,7 @@ impl LocalMachine {
         Self {
             config: config.clone(),
             key_ring,
-            keys: Arc::new(keys),
+            keys: Arc::new(replaceable),
             disk_history: Arc::new(disk_history),
             trust,
             certificates,

@@ -103,7 +103,7 @@ impl ServiceContext {
     ) -> Result<Arc<ApplicableLaw>, Failure> {
         let known = self.resolve_law(home, location);
         self.require_policy_lease()?;
-        if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, (home, location))) {
+        if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, home, location)) {
             return Ok(known);
         }
         let words =

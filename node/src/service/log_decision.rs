@@ -14,22 +14,24 @@ use super::caller::VerifiedCaller;
 use super::user::access::LocalUser;
 
 /// The user, the places and the name of what was decided.
-struct DecisionSubject<'a> {
-    operation: &'a str,
+pub(super) struct DecisionSubject<'a> {
+    pub(super) operation: &'a str,
     /// Only the log at the user's home names the user.
-    user: Option<&'a LocalUser>,
-    home: &'a Jurisdiction,
-    location: &'a Jurisdiction,
+    pub(super) user: Option<&'a LocalUser>,
+    pub(super) home: &'a Jurisdiction,
+    pub(super) location: &'a Jurisdiction,
 }
 
 impl UserAccess {
     /// Logs the decision about a list. Also returns the `log_id` that the answer names.
     pub(super) fn log_list(
         &self,
-        (caller, user): (&VerifiedCaller, Option<&LocalUser>),
+        caller: &VerifiedCaller,
+        user: Option<&LocalUser>,
         facts: &RequestFacts,
         decision: &Decision,
-        (nonce, label): ([u8; 8], &ListLabel),
+        nonce: [u8; 8],
+        label: &ListLabel,
     ) -> Result<(LogId, String), Failure> {
         let keys = self.context.keys.cluster.current_keys();
         let (key, label) = (&keys.log_ids, label.encode_to_vec());
@@ -37,22 +39,19 @@ impl UserAccess {
         let text = key.format_id(&id, &label);
         let (home, location) = (caller.home(), &caller.location);
         let subject = DecisionSubject { operation: "recommend", user, home, location };
-        Ok((self.write_decision(subject, facts, decision, (id, label))?, text))
+        Ok((self.write_decision(subject, facts, decision, id, label)?, text))
     }
 
     /// Logs a decision about a user's events.
     pub(super) fn log_user_decision(
         &self,
-        operation: &str,
-        user: Option<&LocalUser>,
-        (home, location): (&Jurisdiction, &Jurisdiction),
+        subject: DecisionSubject<'_>,
         facts: &RequestFacts,
         decision: &Decision,
     ) -> Result<(), Failure> {
         let mut id = [0; 16];
         self.context.entropy.fill(&mut id)?;
-        let subject = DecisionSubject { operation, user, home, location };
-        self.write_decision(subject, facts, decision, (id, Vec::new())).map(drop)
+        self.write_decision(subject, facts, decision, id, Vec::new()).map(drop)
     }
 
     fn write_decision(
@@ -60,7 +59,8 @@ impl UserAccess {
         DecisionSubject { operation, user, home, location }: DecisionSubject<'_>,
         facts: &RequestFacts,
         decision: &Decision,
-        (id, label): ([u8; 16], Vec<u8>),
+        id: [u8; 16],
+        label: Vec<u8>,
     ) -> Result<LogId, Failure> {
         let log_id = LogId { id, log_days: decision.policy.limits.get(LimitKind::LogDays) };
         let record = DecisionRecord {

@@ -5,7 +5,7 @@ use bailiwick_auth::{
     refuse_without_key,
 };
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
+use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::tokens_server::Tokens;
@@ -66,14 +66,8 @@ impl ServiceContext {
     }
 
     /// Mints a token for a user of this domain, without a server key.
-    pub(super) fn mint_own_token(
-        &self,
-        user: (&Issuer, &Subject, &Jurisdiction),
-        scope: &str,
-    ) -> String {
+    pub(super) fn mint_own_token(&self, user: TokenUser<'_>, scope: &str) -> String {
         let sign = |input: &str| self.keys.signer.sign_token(input);
-        let (issuer, subject, home) = user;
-        let user = TokenUser { issuer, subject, home };
         mint_domain_token(self.domain(), user, scope, self.now(), sign)
     }
 

@@ -190,10 +190,18 @@ impl GroupAccess {
         }
         let (began, mut leader) = (Instant::now(), self.find_leader().await);
         loop {
-            let (to, left) =
-                ((&*self.holders.mesh, self.id()), within.saturating_sub(began.elapsed()));
+            let left = within.saturating_sub(began.elapsed());
             let proposed = match &leader {
-                Some(leader) => Box::pin(forward_command(to, leader, command.clone(), left)).await,
+                Some(leader) => {
+                    Box::pin(forward_command(
+                        &self.holders.mesh,
+                        self.id(),
+                        leader,
+                        command.clone(),
+                        left,
+                    ))
+                    .await
+                }
                 None => Err(GroupError::NoLeader { group: self.id().clone() }),
             };
             // No leader means that nothing was done.

@@ -49,7 +49,7 @@ use crate::config::NodeConfig;
 use crate::environment::Environment;
 pub use crate::environment::system_clock;
 use crate::keys::ReplaceableKeys;
-use crate::machine::{DiskHistory, LocalMachine};
+use crate::machine::{DiskHistory, LocalMachine, MachineKeys};
 use crate::service::PeerCallHandler;
 use admin::AdminServer;
 use groups::RunningGroups;
@@ -132,11 +132,11 @@ impl NodeCore {
         let registration =
             NodeRegistration::prepare(config, &identity, bundle, &domain_keys.domain_secret)?;
         let (control, clock) = (Arc::default(), Arc::clone(&environment.clock));
-        let first_keys = (&domain_keys, &cluster_key);
         let keys = ReplaceableKeys::new(
             &identity.domain,
             config.key_folder(),
-            first_keys,
+            &domain_keys,
+            &cluster_key,
             &control,
             clock,
         )?;
@@ -148,8 +148,13 @@ impl NodeCore {
         let trust = certificates
             .as_ref()
             .map_or_else(|| SharedTrust::new(bundle.clone()), |own| own.verifier.trust().clone());
-        let machine =
-            LocalMachine::new(config, (ring, &cluster_key), keys, disk, trust, certificates);
+        let machine = LocalMachine::new(
+            config,
+            MachineKeys { key_ring: ring, cluster_key: &cluster_key, replaceable: keys },
+            disk,
+            trust,
+            certificates,
+        );
         let opening = groups::StartContext {
             config,
             identity: &identity,

@@ -90,7 +90,7 @@ impl ReplicaHost {
         };
         let Environment { log_version, offload, .. } = self.environment;
         self.run_blocking(move |host| {
-            open_group(&host.log, &host.store, (id, machine), log_version, offload)
+            open_group(&host.log, &host.store, id, machine, log_version, offload)
         })
         .await
     }
@@ -187,7 +187,8 @@ impl ReplicaHost {
 pub(crate) fn open_group(
     log: &WriteAheadLog,
     store: &StateStore,
-    (id, machine): (GroupId, Arc<dyn StateMachine>),
+    id: GroupId,
+    machine: Arc<dyn StateMachine>,
     log_version: LogVersion,
     offload: BlockingExecutor,
 ) -> Result<OpenedGroup, StartError> {

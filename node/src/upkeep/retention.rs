@@ -54,10 +54,10 @@ fn to_limits(
 impl<'a> RetentionRules<'a> {
     pub(super) fn new(upkeep: &'a Upkeep, now: UnixMillis) -> Self {
         let law = upkeep.parts.context.policy.read_retention();
-        Self::with_law(upkeep, (law, now.utc_date().unwrap_or_default()), now)
+        Self::with_law(upkeep, law, now.utc_date().unwrap_or_default(), now)
     }
 
-    fn with_law(upkeep: &'a Upkeep, (law, day): DraftRetention, now: UnixMillis) -> Self {
+    fn with_law(upkeep: &'a Upkeep, law: Arc<RetentionLaw>, day: Date, now: UnixMillis) -> Self {
         let (domain, afterlife_ms) =
             (upkeep.parts.context.domain(), upkeep.status().afterlife_ms());
         let fallback =
@@ -128,7 +128,7 @@ impl Upkeep {
         self.parts.context.require_policy_lease()?;
         let (now, mut scan) = (self.now(), UserScan::new(reader, cipher, None));
         let mut rules = RetentionRules::new(self, now);
-        let mut drafted = draft.map(|draft| RetentionRules::with_law(self, draft, now));
+        let mut drafted = draft.map(|(law, day)| RetentionRules::with_law(self, law, day, now));
         let mut count = |user: ScannedUser<'_>| {
             let limits = rules.find_limits(user.facts.as_ref());
             match drafted.as_mut().map(|rules| rules.find_limits(user.facts.as_ref())) {

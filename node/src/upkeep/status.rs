@@ -124,7 +124,8 @@ impl UpkeepStatus {
     pub(crate) fn backed_up_until(
         &self,
         group: &GroupId,
-        (index, erased_at): (u64, UnixMillis),
+        index: u64,
+        erased_at: UnixMillis,
         now: UnixMillis,
     ) -> Option<UnixMillis> {
         let (days, backups) = (self.backup_days?, self.backups.lock());

@@ -41,7 +41,7 @@ async fn start_shop() -> TestCluster {
 async fn serve_group(world: &TestCluster, age: AgeBand, creator: &[&str]) {
     for number in 0..40 {
         let caller =
-            world.caller_of_age(&format!("{age}-{number}"), ("US-CA", age), "recommend person");
+            world.caller_of_age(&format!("{age}-{number}"), "US-CA", age, "recommend person");
         let off = v1::PutConsentRequest { toggle: Some("off".into()), ..Default::default() };
         world.services(NODE).users.put_consent(request(caller.clone(), off)).await.unwrap();
         let filter = v1::Filter {

@@ -149,7 +149,7 @@ impl Life<'_> {
 
     async fn check_mail(&mut self, address: Home) {
         let before = self.read_record(&self.name, address.0).await.facts;
-        let mail = self.fetch_mail(address).await;
+        let mail = self.fetch_mail(address.0, address.1).await;
         let after = self.read_record(&self.name, address.0).await.facts;
         self.forbid(before != after, "a mailing list changes a person");
         let is_profiled = mail.decision.unwrap().variant.starts_with("profile_");

@@ -470,10 +470,12 @@ impl Rig {
     /// Sends a request with the token of a user with this home and these scopes.
     pub(super) async fn send_as(
         &self,
-        (home, scopes): (&str, &str),
-        (method, path): (&str, &str),
+        home: &str,
+        scopes: &str,
+        route: (&str, &str),
         body: &str,
     ) -> (u16, reqwest::header::HeaderMap, Value) {
+        let (method, path) = route;
         let bearer = format!("Bearer {}", self.token(home, scopes));
         self.send(method, path, &[("authorization", &bearer)], body.to_owned()).await
     }

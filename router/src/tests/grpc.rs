@@ -16,7 +16,7 @@ use crate::Operation;
 use crate::grpc::api::HOME_EDGE;
 use crate::tests::fake_node::{Rig, rig};
 
-fn asked<T>(rig: &Rig, (home, scopes): (&str, &str), message: T) -> Request<T> {
+fn asked<T>(rig: &Rig, home: &str, scopes: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let bearer = format!("Bearer {}", rig.token(home, scopes));
     request.metadata_mut().insert("authorization", bearer.parse().unwrap());
@@ -27,7 +27,7 @@ fn asked<T>(rig: &Rig, (home, scopes): (&str, &str), message: T) -> Request<T> {
 async fn the_same_answers_come_over_grpc() {
     let rig = rig("eu", "EU-DE").await;
     let mut client = RecommendationsClient::new(rig.channel().await);
-    let mut request = asked(&rig, ("EU-DE", "recommend"), v1::RecommendRequest::default());
+    let mut request = asked(&rig, "EU-DE", "recommend", v1::RecommendRequest::default());
     request.metadata_mut().insert("sec-gpc", "1".parse().unwrap());
     let answer = client.recommend(request).await.unwrap().into_inner();
     assert_eq!(answer.served_by.unwrap().domain, "eu");
@@ -42,13 +42,13 @@ async fn failures_have_the_same_kinds_and_fields() {
     let rig = rig("eu", "EU-DE").await;
     let mut client = RecommendationsClient::new(rig.channel().await);
     let bad = v1::RecommendRequest { limit: Some(0), ..Default::default() };
-    let status = client.recommend(asked(&rig, ("EU-DE", "recommend"), bad)).await.unwrap_err();
+    let status = client.recommend(asked(&rig, "EU-DE", "recommend", bad)).await.unwrap_err();
     assert_eq!(status.code(), Code::InvalidArgument);
     assert_eq!(Failure::from(status).field.as_deref(), Some("limit"));
     let mut forged = Request::new(v1::RecommendRequest::default());
     forged.metadata_mut().insert("authorization", "Bearer x".parse().unwrap());
     assert_eq!(client.recommend(forged).await.unwrap_err().code(), Code::Unauthenticated);
-    let request = asked(&rig, ("EU-DE", "person"), v1::RecommendRequest::default());
+    let request = asked(&rig, "EU-DE", "person", v1::RecommendRequest::default());
     let status = client.recommend(request).await.unwrap_err();
     assert_eq!(status.code(), Code::PermissionDenied);
     assert!(status.message().contains("`recommend`"));
@@ -62,11 +62,11 @@ async fn failures_have_the_same_kinds_and_fields() {
     };
     let mut events = EventsClient::new(rig.channel().await);
     let batch = v1::RecordEventsRequest { events: vec![event(f64::NAN)], receipt: None };
-    let status = events.record(asked(&rig, ("EU-DE", "events"), batch)).await.unwrap_err();
+    let status = events.record(asked(&rig, "EU-DE", "events", batch)).await.unwrap_err();
     assert_eq!(Failure::from(status).field.as_deref(), Some("events[0].value"));
     let large = v1::Event { log_id: Some("x".repeat(2 << 20)), ..event(1.0) };
     let batch = v1::RecordEventsRequest { events: vec![large], receipt: None };
-    let status = events.record(asked(&rig, ("EU-DE", "events"), batch)).await.unwrap_err();
+    let status = events.record(asked(&rig, "EU-DE", "events", batch)).await.unwrap_err();
     assert_eq!(status.code(), Code::OutOfRange);
     rig.end().await;
 }
@@ -75,7 +75,7 @@ async fn failures_have_the_same_kinds_and_fields() {
 async fn a_foreign_edge_names_the_home_edge() {
     let rig = rig("us", "US-NY").await;
     let mut client = PersonClient::new(rig.channel().await);
-    let request = asked(&rig, ("EU-DE", "person"), v1::GetConsentRequest::default());
+    let request = asked(&rig, "EU-DE", "person", v1::GetConsentRequest::default());
     let status = client.get_consent(request).await.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert_eq!(status.metadata().get(HOME_EDGE).unwrap(), "http://eu.example:8080");
@@ -90,7 +90,7 @@ async fn items_are_streamed() {
     let item = |n: u32| v1::Item { item: n.to_string(), ..Default::default() };
     let bad = v1::Item { vector: vec![f32::NAN], ..item(3) };
     let items = tokio_stream::iter([item(1), item(2), bad, item(4)]);
-    let answer = client.put(asked(&rig, ("EU-DE", "items:write"), items)).await.unwrap();
+    let answer = client.put(asked(&rig, "EU-DE", "items:write", items)).await.unwrap();
     let answer = answer.into_inner();
     assert_eq!(answer.upserted, 3);
     assert_eq!(answer.errors[0].line, 3);

@@ -5,16 +5,23 @@ use crate::tests::fake_node::{Rig, rig};
 
 const ALL: &str = "import recommend events person items:write policy:read policy:write policy:approve cluster:admin reports:read privacy:requests audit:read";
 
-/// Sends a request as a user with all scopes. `expected` is the status, the error's field and a part of its message.
-async fn check(rig: &Rig, call: (&str, &str), body: &str, expected: (u16, &str, &str)) {
-    let (status, _, found) = rig.send_as(("EU-DE", ALL), call, body).await;
+/// Sends a request as a user with all scopes. Checks the status, the error's field and a part of its message.
+async fn check(
+    rig: &Rig,
+    call: (&str, &str),
+    body: &str,
+    expected_status: u16,
+    expected_field: &str,
+    expected_words: &str,
+) {
+    let (status, _, found) = rig.send_as("EU-DE", ALL, call, body).await;
     let short: String = body.chars().take(80).collect();
-    assert_eq!(status, expected.0, "{call:?} {short}: {found}");
+    assert_eq!(status, expected_status, "{call:?} {short}: {found}");
     if status != 200 {
         let field = found["error"]["field"].as_str().unwrap_or("-");
         let words = found["error"]["message"].as_str().unwrap();
-        assert_eq!(field, expected.1, "{call:?} {short}: {words}");
-        assert!(words.contains(expected.2), "{call:?} {short}: {words}");
+        assert_eq!(field, expected_field, "{call:?} {short}: {words}");
+        assert!(words.contains(expected_words), "{call:?} {short}: {words}");
     }
 }
 
@@ -22,33 +29,33 @@ async fn check(rig: &Rig, call: (&str, &str), body: &str, expected: (u16, &str, 
 async fn bad_requests_are_refused_in_words_and_by_field() {
     let rig = rig("eu", "EU-DE").await;
     let list = ("POST", "/v1/recommendations");
-    check(&rig, list, "", (200, "", "")).await;
-    check(&rig, list, r#"{"limit": 5}"#, (200, "", "")).await;
-    check(&rig, list, r#"{"limit": 0}"#, (400, "limit", "1 to 1000")).await;
-    check(&rig, list, r#"{"limit": 1000000000}"#, (400, "limit", "1 to 1000")).await;
-    check(&rig, list, r#"{"limits": 5}"#, (400, "limits", "unknown field")).await;
-    check(&rig, list, "{", (400, "-", "EOF")).await;
-    check(&rig, list, "limit=5", (400, "-", "JSON object")).await;
-    check(&rig, list, r#"{"session": ["a\u0000"]}"#, (400, "session[0]", "")).await;
-    check(&rig, ("POST", "/v1/events"), "{}", (400, "events", "empty")).await;
+    check(&rig, list, "", 200, "", "").await;
+    check(&rig, list, r#"{"limit": 5}"#, 200, "", "").await;
+    check(&rig, list, r#"{"limit": 0}"#, 400, "limit", "1 to 1000").await;
+    check(&rig, list, r#"{"limit": 1000000000}"#, 400, "limit", "1 to 1000").await;
+    check(&rig, list, r#"{"limits": 5}"#, 400, "limits", "unknown field").await;
+    check(&rig, list, "{", 400, "-", "EOF").await;
+    check(&rig, list, "limit=5", 400, "-", "JSON object").await;
+    check(&rig, list, r#"{"session": ["a\u0000"]}"#, 400, "session[0]", "").await;
+    check(&rig, ("POST", "/v1/events"), "{}", 400, "events", "empty").await;
     let event = r#"{"events": [{"id": "1", "item": "1", "kind": "seen"}]}"#;
-    check(&rig, ("POST", "/v1/events"), event, (400, "events[0].kind", "allowed")).await;
+    check(&rig, ("POST", "/v1/events"), event, 400, "events[0].kind", "allowed").await;
     let consent = ("PUT", "/v1/me/consent");
-    check(&rig, consent, r#"{"consent": "yes"}"#, (400, "consent", "granted")).await;
-    check(&rig, consent, r#"{"consent": "parental"}"#, (403, "-", "guardian")).await;
-    check(&rig, consent, r#"{"consent": "granted"}"#, (200, "", "")).await;
-    check(&rig, ("GET", "/v1/me/consent?rev=1"), "", (400, "rev", "unknown")).await;
-    check(&rig, ("GET", "/v1/policies/EU-DE?version=x"), "", (400, "version", "number")).await;
-    check(&rig, ("GET", "/v1/policies/EU_DE"), "", (400, "pack", "")).await;
-    check(&rig, ("GET", "/v1/policies/ZZ"), "", (404, "-", "no such pack")).await;
-    check(&rig, ("GET", "/v1/items/a%00b"), "", (400, "item", "character")).await;
-    check(&rig, ("GET", "/v1/items/318"), "", (200, "", "")).await;
-    check(&rig, ("DELETE", "/v1/items/318"), "", (200, "", "")).await;
-    check(&rig, ("GET", "/v1/cluster"), "", (200, "", "")).await;
-    check(&rig, ("POST", "/v1/probe"), r#"{"answer_bytes": 2000000}"#, (400, "answer_bytes", ""))
+    check(&rig, consent, r#"{"consent": "yes"}"#, 400, "consent", "granted").await;
+    check(&rig, consent, r#"{"consent": "parental"}"#, 403, "-", "guardian").await;
+    check(&rig, consent, r#"{"consent": "granted"}"#, 200, "", "").await;
+    check(&rig, ("GET", "/v1/me/consent?rev=1"), "", 400, "rev", "unknown").await;
+    check(&rig, ("GET", "/v1/policies/EU-DE?version=x"), "", 400, "version", "number").await;
+    check(&rig, ("GET", "/v1/policies/EU_DE"), "", 400, "pack", "").await;
+    check(&rig, ("GET", "/v1/policies/ZZ"), "", 404, "-", "no such pack").await;
+    check(&rig, ("GET", "/v1/items/a%00b"), "", 400, "item", "character").await;
+    check(&rig, ("GET", "/v1/items/318"), "", 200, "", "").await;
+    check(&rig, ("DELETE", "/v1/items/318"), "", 200, "", "").await;
+    check(&rig, ("GET", "/v1/cluster"), "", 200, "", "").await;
+    check(&rig, ("POST", "/v1/probe"), r#"{"answer_bytes": 2000000}"#, 400, "answer_bytes", "")
         .await;
-    check(&rig, ("GET", "/v1/nothing"), "", (404, "-", "no such path")).await;
-    check(&rig, ("GET", "/v1/events"), "", (405, "-", "method")).await;
+    check(&rig, ("GET", "/v1/nothing"), "", 404, "-", "no such path").await;
+    check(&rig, ("GET", "/v1/events"), "", 405, "-", "method").await;
     rig.end().await;
 }
 
@@ -70,7 +77,7 @@ async fn who_may_ask_is_decided_before_anything_else() {
         let call = (operation.method().as_str().to_owned(), path);
         let found = anonymous((&call.0, &call.1), &[]).await;
         assert_eq!(found, (401, "unauthenticated".into()), "{operation:?}");
-        let (status, _, found) = rig.send_as(("EU-DE", "guardian"), (&call.0, &call.1), "").await;
+        let (status, _, found) = rig.send_as("EU-DE", "guardian", (&call.0, &call.1), "").await;
         let open = path_is_open(operation);
         assert!(open || status == 403 && names_a_scope(&found), "{operation:?} {status} {found}");
     }
@@ -107,12 +114,12 @@ async fn a_guardian_consents_for_a_child() {
 async fn an_erasure_is_accepted_and_can_be_asked_about() {
     let rig = rig("eu", "EU-DE").await;
     let id = "0123456789abcdef0123456789abcdef";
-    let (status, headers, found) = rig.send_as(("EU-DE", "person"), ("DELETE", "/v1/me"), "").await;
+    let (status, headers, found) = rig.send_as("EU-DE", "person", ("DELETE", "/v1/me"), "").await;
     assert_eq!((status, found["id"].as_str()), (202, Some(id)));
     let place = headers["location"].to_str().unwrap().to_owned();
-    let (status, _, found) = rig.send_as(("EU-DE", "person"), ("GET", &place), "").await;
+    let (status, _, found) = rig.send_as("EU-DE", "person", ("GET", &place), "").await;
     assert_eq!((status, found["id"].as_str()), (200, Some(id)));
-    check(&rig, ("GET", "/v1/erasures/0123"), "", (400, "id", "hexadecimal")).await;
+    check(&rig, ("GET", "/v1/erasures/0123"), "", 400, "id", "hexadecimal").await;
     rig.end().await;
 }
 
@@ -120,13 +127,13 @@ async fn an_erasure_is_accepted_and_can_be_asked_about() {
 async fn answers_leave_absent_fields_out_and_carry_a_request_id() {
     let rig = rig("eu", "EU-DE").await;
     let call = ("GET", "/v1/me/consent");
-    let (status, headers, found) = rig.send_as(("EU-DE", "person"), call, "").await;
+    let (status, headers, found) = rig.send_as("EU-DE", "person", call, "").await;
     assert_eq!((status, &headers["cache-control"]), (200, &"no-store".parse().unwrap()));
     assert_eq!(found, json!({"consent": "none", "sensitive": "", "toggle": ""}));
     let id = headers["x-request-id"].to_str().unwrap().to_owned();
     assert_eq!(rig.seen("get_consent").pop().unwrap().1.caller.request_id, id);
     let revised = ("GET", "/v1/me/consent?revision=r7");
-    let (_, _, found) = rig.send_as(("EU-DE", "person"), revised, "").await;
+    let (_, _, found) = rig.send_as("EU-DE", "person", revised, "").await;
     assert_eq!(found["revision"], "r7");
     let (_, _, found) = rig.send("POST", "/v1/recommendations", &[], "").await;
     assert!(found.get("home_edge").is_none(), "{found}");
@@ -144,8 +151,7 @@ async fn an_upload_is_cut_into_batches_and_its_errors_into_lines() {
     lines.push("x".repeat(70_000));
     lines.push(r#"{"item": "last"}"#.to_owned());
     let body = lines.join("\n");
-    let (status, _, found) =
-        rig.send_as(("US-NY", "items:write"), ("PUT", "/v1/items"), &body).await;
+    let (status, _, found) = rig.send_as("US-NY", "items:write", ("PUT", "/v1/items"), &body).await;
     assert_eq!(status, 200, "{found}");
     assert_eq!(found["upserted"], 448);
     assert_eq!(found["revision"], "catalog:1");
@@ -162,11 +168,11 @@ async fn an_upload_is_cut_into_batches_and_its_errors_into_lines() {
 async fn packs_are_shown_as_they_are_enforced() {
     let rig = rig("eu", "EU-DE").await;
     let call = ("GET", "/v1/policies");
-    let (status, _, found) = rig.send_as(("EU-DE", "policy:read"), call, "").await;
+    let (status, _, found) = rig.send_as("EU-DE", "policy:read", call, "").await;
     let listed = found["policies"].as_array().unwrap();
     assert!(status == 200 && listed.iter().any(|pack| pack["pack"] == "EU-DE"), "{found}");
     let call = ("GET", "/v1/policies/EU-DE?version=2");
-    let (_, _, found) = rig.send_as(("EU-DE", "policy:read"), call, "").await;
+    let (_, _, found) = rig.send_as("EU-DE", "policy:read", call, "").await;
     assert!(found["source"].as_str().unwrap().contains(r#"pack = "EU-DE""#));
     assert!(found["summary"]["hash"].as_str().unwrap().starts_with("sha256:"));
     rig.end().await;
@@ -224,7 +230,7 @@ async fn every_status_of_a_success_is_in_the_document() {
     let check = async |operation: Operation, body: &str| {
         let (method, path) = (operation.method(), operation.path());
         let call = (method.as_str(), real(path));
-        let (status, _, found) = rig.send_as(("EU-DE", ALL), (call.0, &call.1), body).await;
+        let (status, _, found) = rig.send_as("EU-DE", ALL, (call.0, &call.1), body).await;
         assert!((200..300).contains(&status), "{operation:?}: {status} {found}");
         let answers = &document["paths"][path][method.as_str().to_lowercase()]["responses"];
         assert!(answers.get(status.to_string()).is_some(), "{operation:?}: {status} {answers}");
@@ -267,8 +273,7 @@ async fn a_refusal_says_which_token_is_needed() {
 #[tokio::test]
 async fn the_admin_port_tells_no_persons() {
     let rig = rig("eu", "EU-DE").await;
-    rig.send_as(("EU-DE", ALL), ("POST", "/v1/recommendations"), r#"{"session": ["item-9"]}"#)
-        .await;
+    rig.send_as("EU-DE", ALL, ("POST", "/v1/recommendations"), r#"{"session": ["item-9"]}"#).await;
     assert_eq!(rig.admin("/livez").await, (200, "alive\n".to_owned()));
     assert_eq!(rig.admin("/readyz").await.0, 200);
     let (status, text) = rig.admin("/metrics").await;

@@ -16,19 +16,19 @@ async fn an_old_node_is_asked_in_its_own_form_also_after_a_failure() {
     for _ in 0..10 {
         let missing = Failure::new(ErrorKind::NotFound, "no such item");
         rig.domain("eu").for_each(|node| node.set(Script::Fail(missing.clone())));
-        let (status, _, _) = rig.send_as(("EU-DE", "recommend"), RECOMMEND, "{}").await;
+        let (status, _, _) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
         assert_eq!(status, 404);
         rig.domain("eu").for_each(|node| node.set(Script::Answer));
-        let (status, _, found) = rig.send_as(("EU-DE", "recommend"), RECOMMEND, "{}").await;
+        let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
         assert_eq!((status, &found["served_by"]["domain"]), (200, &json!("eu")), "{found}");
     }
-    let (status, _, found) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
+    let (status, _, found) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["stored"]), (200, &json!("linked@eu")));
     let title = "t".repeat(900);
     let item = |n: u32| format!(r#"{{"item": "{n}", "title": "{title}"}}"#);
     let items: Vec<_> = (1..=450).map(item).collect();
     let call = ("PUT", "/v1/items");
-    let (status, _, found) = rig.send_as(("EU-DE", "items:write"), call, &items.join("\n")).await;
+    let (status, _, found) = rig.send_as("EU-DE", "items:write", call, &items.join("\n")).await;
     assert_eq!((status, &found["upserted"]), (200, &json!(450)), "{found}");
     assert!(rig.seen("recommend").iter().all(|(_, seen)| seen.caller.token.is_some()));
     for node in rig.domain("eu") {
@@ -42,12 +42,12 @@ async fn a_node_that_lacks_a_method_is_passed_over_and_counts_as_up() {
     let rig = rig("eu", "EU-DE").await;
     rig.nodes["eu-1"].set(Script::LackMethods);
     for _ in 0..10 {
-        let (status, _, found) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
+        let (status, _, found) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
         assert_eq!(status, 200, "{found}");
     }
     assert!(rig.admin("/metrics").await.1.contains("bailiwick_router_nodes_up 4"));
     rig.domain("eu").for_each(|node| node.set(Script::LackMethods));
-    let (status, _, found) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
+    let (status, _, found) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["error"]["kind"]), (503, &json!("unavailable")), "{found}");
     rig.end().await;
 }
@@ -85,7 +85,7 @@ async fn no_old_node_gets_a_purpose_or_a_sensitive_item() {
         (("PUT", "/v1/items"), r#"{"item": "a", "sensitive": ["health"]}"#, 503),
     ] {
         assert_eq!(
-            rig.send_as(("EU-DE", "recommend items:write"), call, body).await.0,
+            rig.send_as("EU-DE", "recommend items:write", call, body).await.0,
             expected,
             "{body}"
         );

@@ -13,7 +13,7 @@ async fn a_request_goes_where_it_may_be_answered() {
     let rig = rig("us", "US-NY").await;
     let check = async |home: &str, call: (&str, &str), body: &str, expected: &str| {
         let (status, headers, found) =
-            rig.send_as((home, "recommend events person"), call, body).await;
+            rig.send_as(home, "recommend events person", call, body).await;
         let shown = match (status, headers.get("location")) {
             (307, Some(to)) => format!("-> {}", to.to_str().unwrap()),
             (200, _) => found["served_by"]["domain"]
@@ -48,7 +48,7 @@ async fn a_request_goes_where_it_may_be_answered() {
 #[tokio::test]
 async fn an_event_that_must_stay_is_stored_at_its_location() {
     let rig = rig("eu", "EU-DE").await;
-    let (status, _, found) = rig.send_as(("US-NY", "events"), EVENTS, EVENT).await;
+    let (status, _, found) = rig.send_as("US-NY", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["stored"]), (200, &json!("linked@eu")));
     rig.end().await;
 }
@@ -82,14 +82,14 @@ async fn a_silent_home_costs_half_the_deadline_until_it_is_known_and_nothing_aft
     assert!(times[25] < Duration::from_millis(50), "{:?}", times[25]);
 
     // No data of that user is stored elsewhere. The app learns when to retry.
-    let (status, headers, found) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
+    let (status, headers, found) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
     assert_eq!((status, &found["error"]["kind"]), (503, &json!("unavailable")));
     assert!(headers.contains_key("retry-after"));
     assert!(rig.seen("record_events").is_empty());
 
     rig.domain("eu").for_each(|node| node.set(Script::Answer));
     rig.until_up("eu", true).await;
-    let (_, _, found) = rig.send_as(("EU-DE", "recommend"), RECOMMEND, "{}").await;
+    let (_, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
     assert_eq!(found["served_by"]["domain"], "eu");
     rig.end().await;
 }
@@ -103,9 +103,9 @@ async fn one_lost_node_is_replaced_by_another_of_its_domain() {
     );
     rig.nodes["eu-1"].set(Script::Fail(failure));
     for _ in 0..10 {
-        let (status, _, found) = rig.send_as(("EU-DE", "recommend"), RECOMMEND, "{}").await;
+        let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
         assert_eq!((status, &found["served_by"]["node"]), (200, &json!("eu-2")), "{found}");
-        let (status, _, _) = rig.send_as(("EU-DE", "events"), EVENTS, EVENT).await;
+        let (status, _, _) = rig.send_as("EU-DE", "events", EVENTS, EVENT).await;
         assert_eq!(status, 200, "an event is sent again where the first node did nothing");
     }
     let calls = rig.seen("recommend");
@@ -132,11 +132,11 @@ async fn without_a_lease_everything_is_strict_and_nobodys_data_is_touched() {
     rig.nodes.values().for_each(|node| node.set(Script::NoLease));
     rig.until(|rig| rig.router.unready_reasons().contains(&"no lease on the packs")).await;
     assert_eq!(rig.admin("/readyz").await.0, 503);
-    let (status, _, found) = rig.send_as(("EU-DE", "recommend"), RECOMMEND, "{}").await;
+    let (status, _, found) = rig.send_as("EU-DE", "recommend", RECOMMEND, "{}").await;
     assert_eq!((status, &found["served_by"]["domain"]), (200, &json!("us")), "{found}");
-    let (status, _, _) = rig.send_as(("US-NY", "events"), EVENTS, EVENT).await;
+    let (status, _, _) = rig.send_as("US-NY", "events", EVENTS, EVENT).await;
     assert_eq!(status, 503);
-    let (status, _, _) = rig.send_as(("US-NY", "policy:read"), ("GET", "/v1/policies"), "").await;
+    let (status, _, _) = rig.send_as("US-NY", "policy:read", ("GET", "/v1/policies"), "").await;
     assert_eq!(status, 503);
     rig.end().await;
 }

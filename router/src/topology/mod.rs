@@ -121,7 +121,8 @@ impl ClusterView {
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
-        (on, now): (Date, Instant),
+        on: Date,
+        now: Instant,
     ) -> Arc<ApplicableLaw> {
         if self.lease_left(now).is_none() {
             return Arc::new(PackSet::empty().resolve_law(home, location, on));
@@ -444,11 +445,12 @@ mod tests {
             let topology =
                 edge::Topology { version, packs, lease_ms: 60_000, ..Default::default() };
             cluster_view.apply_topology(topology, &domain.parse().unwrap(), Instant::now());
-            let (place, when) =
-                ("EU".parse().unwrap(), (jiff::civil::date(2026, 7, 1), Instant::now()));
+            let place = "EU".parse().unwrap();
+            let day = jiff::civil::date(2026, 7, 1);
+            let now = Instant::now();
             cluster_view
                 .current()
-                .resolve_law(&place, &place, when)
+                .resolve_law(&place, &place, day, now)
                 .home
                 .domain
                 .clone()

@@ -206,7 +206,8 @@ type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>
 
 /// Sends the requests of `input` to the peer, and yields an item only if that fails.
 fn run_append_stream<S>(
-    (group, to): (GroupId, RaftId),
+    group: GroupId,
+    to: RaftId,
     input: S,
     sender: AnySender,
 ) -> impl Stream<Item = AppendResult>
@@ -272,7 +273,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetworkClient {
                 wire::open_stream(&self.mesh, &self.peer, RpcMethod::Append, &self.group).await;
             let (sender, receiver) = opened.map_err(|error| rpc_error(&error))?;
             let requests = stream::iter([first]).chain(input);
-            let sending = run_append_stream((self.group.clone(), self.target_id), requests, sender);
+            let sending = run_append_stream(self.group.clone(), self.target_id, requests, sender);
             let results =
                 receive_append_results(receiver).map(move |r| self.check_append_result(r));
             let both = stream::select(Box::pin(sending), Box::pin(results));

@@ -170,7 +170,8 @@ impl PolicyResolver {
     pub fn apply_leases(
         &self,
         known: &Arc<ApplicableLaw>,
-        (home, location): (&Jurisdiction, &Jurisdiction),
+        home: &Jurisdiction,
+        location: &Jurisdiction,
     ) -> Arc<ApplicableLaw> {
         if self.leases.are_all_held() {
             return Arc::clone(known);

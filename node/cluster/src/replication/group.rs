@@ -229,7 +229,7 @@ impl RaftGroup {
                         self.propose_locally(command, within).await
                     }
                     Some((_, name)) => {
-                        forward_command((&self.mesh, &self.id), &name, command, within).await
+                        forward_command(&self.mesh, &self.id, &name, command, within).await
                     }
                     None => Err(GroupError::NoLeader { group: self.id.clone() }),
                 }
@@ -312,7 +312,7 @@ impl RaftGroup {
             return self.propose(command, within).await;
         }
         for peer in self.mesh.peer_directory().node_ids() {
-            match forward_command((&self.mesh, &self.id), &peer, command.clone(), within).await {
+            match forward_command(&self.mesh, &self.id, &peer, command.clone(), within).await {
                 Err(GroupError::NoLeader { .. }) => {}
                 taken => return taken,
             }
@@ -336,21 +336,24 @@ pub fn require_log_version(
 
 /// Proposes a command at a group's leader. This node need not be a member.
 pub async fn forward_command(
-    (mesh, group): (&Mesh, &GroupId),
+    mesh: &Mesh,
+    group: &GroupId,
     leader: &NodeId,
     command: Bytes,
     within: Duration,
 ) -> Result<CommittedCommand, GroupError> {
     let body = Propose { format: FORMAT, command: command.into() }.encode_to_vec().into();
     let answer: ProposeAnswer =
-        call_leader((mesh, group), leader, (RpcMethod::Propose, body), within).await?;
+        call_leader(mesh, group, leader, RpcMethod::Propose, body, within).await?;
     Ok(CommittedCommand { log_index: answer.log_index, outcome: answer.outcome.into() })
 }
 
 pub(super) async fn call_leader<A: prost::Message + Default>(
-    (mesh, group): (&Mesh, &GroupId),
+    mesh: &Mesh,
+    group: &GroupId,
     leader: &NodeId,
-    (method, body): (RpcMethod, Bytes),
+    method: RpcMethod,
+    body: Bytes,
     within: Duration,
 ) -> Result<A, GroupError> {
     let called = wire::call_peer(mesh, leader, method, group, body, within).await;

@@ -70,8 +70,9 @@ impl RaftGroup {
                 self.answer_read_index(&asked, within).await
             }
             Some((_, leader)) => {
-                let call = (RpcMethod::ReadIndex, asked.encode_to_vec().into());
-                call_leader((&self.mesh, self.id()), &leader, call, within).await
+                let body = asked.encode_to_vec().into();
+                call_leader(&self.mesh, self.id(), &leader, RpcMethod::ReadIndex, body, within)
+                    .await
             }
         }
     }

@@ -8,8 +8,7 @@ use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{
-    AnySender, CallError, Domestic, Foreign, FrameReceiver, FrameSender, Mesh, RpcMethod,
-    RpcPayload, RpcTarget, StreamError,
+    AnySender, CallError, FrameReceiver, Mesh, RpcMethod, RpcPayload, RpcTarget, StreamError,
 };
 use bailiwick_proto::export::GlobalGroupFrame;
 use bytes::Bytes;
@@ -98,20 +97,16 @@ pub(crate) async fn open_stream(
     let target = RpcTarget::with_group(method, group.clone());
     match (&*mesh.get_or_dial(peer).await?, method) {
         (AnyLink::Domestic(link), RpcMethod::Snapshot) => {
-            link.open_bulk_stream(target).await.map(wrap_domestic)
+            link.open_bulk_stream(target).await.map(|(tx, rx)| (AnySender::Domestic(tx), rx))
         }
         (AnyLink::Foreign(link), RpcMethod::Snapshot) => {
-            link.open_bulk_stream(target).await.map(wrap_foreign)
+            link.open_bulk_stream(target).await.map(|(tx, rx)| (AnySender::Foreign(tx), rx))
         }
-        (AnyLink::Domestic(link), _) => link.open_stream(target).await.map(wrap_domestic),
-        (AnyLink::Foreign(link), _) => link.open_stream(target).await.map(wrap_foreign),
+        (AnyLink::Domestic(link), _) => {
+            link.open_stream(target).await.map(|(tx, rx)| (AnySender::Domestic(tx), rx))
+        }
+        (AnyLink::Foreign(link), _) => {
+            link.open_stream(target).await.map(|(tx, rx)| (AnySender::Foreign(tx), rx))
+        }
     }
-}
-
-fn wrap_domestic((tx, rx): (FrameSender<Domestic>, FrameReceiver)) -> (AnySender, FrameReceiver) {
-    (AnySender::Domestic(tx), rx)
-}
-
-fn wrap_foreign((tx, rx): (FrameSender<Foreign>, FrameReceiver)) -> (AnySender, FrameReceiver) {
-    (AnySender::Foreign(tx), rx)
 }

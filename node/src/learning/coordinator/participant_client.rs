@@ -134,8 +134,8 @@ impl ParticipantClient {
                         by_item: census == Census::ItemUsers,
                     };
                     send_request(tx, Ask::Census(request)).await?;
-                    let expected = (census.shape(items), census.quantization_steps());
-                    receive_update(rx, &self.domain, at, expected).await
+                    let shape = census.shape(items);
+                    receive_update(rx, &self.domain, at, shape, census.quantization_steps()).await
                 }
             }
         };
@@ -164,8 +164,8 @@ impl ParticipantClient {
                     }
                     let (items, dimensions) = self.shape;
                     let shape = work.round.update_shape(items, dimensions);
-                    let expected = (shape, work.round.quantization_steps);
-                    receive_update(rx, &self.domain, work.attempt, expected).await
+                    let steps = work.round.quantization_steps;
+                    receive_update(rx, &self.domain, work.attempt, shape, steps).await
                 }
             }
         };
@@ -273,7 +273,8 @@ async fn receive_update(
     rx: &mut FrameReceiver,
     from: &DomainId,
     at: RoundAttempt,
-    (shape, quantization_steps): ((usize, usize), [QuantizationStep; 2]),
+    shape: (usize, usize),
+    quantization_steps: [QuantizationStep; 2],
 ) -> Result<MaskedUpdate, Failure> {
     let mut assembler = UpdateAssembler::new(shape, quantization_steps);
     while assembler.is_incomplete() {

@@ -61,7 +61,8 @@ impl ScheduleWatch {
     pub(super) fn is_due(
         &mut self,
         schedule: RetrainingSchedule,
-        (now, uptime): (UnixMillis, Duration),
+        now: UnixMillis,
+        uptime: Duration,
         status: &TrainingStatus,
     ) -> bool {
         self.enough_since = status.interactions.map(|_| self.enough_since.unwrap_or(uptime));
@@ -118,7 +119,8 @@ mod tests {
     fn due(schedule: RetrainingSchedule, uptime_minutes: u64, status: TrainingStatus) -> bool {
         ScheduleWatch::default().is_due(
             schedule,
-            (NOW, Duration::from_secs(60 * uptime_minutes)),
+            NOW,
+            Duration::from_secs(60 * uptime_minutes),
             &status,
         )
     }
@@ -154,7 +156,8 @@ mod tests {
                     TrainingStatus { interactions: interactions(*second), ..Default::default() };
                 watch.is_due(
                     RetrainingSchedule::default(),
-                    (NOW, Duration::from_secs(*second)),
+                    NOW,
+                    Duration::from_secs(*second),
                     &status,
                 )
             })
@@ -175,7 +178,8 @@ mod tests {
         let mut due = |minutes: u64| {
             watch.is_due(
                 RetrainingSchedule::default(),
-                (NOW, Duration::from_secs(60 * minutes)),
+                NOW,
+                Duration::from_secs(60 * minutes),
                 &status,
             )
         };

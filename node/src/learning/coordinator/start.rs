@@ -104,7 +104,7 @@ impl FederatedLearning {
         };
         let uptime =
             Duration::from_millis(u64::try_from(view.now.0 - started_at.0).unwrap_or_default());
-        if !watch.is_due(self.settings.schedule, (view.now, uptime), &status) {
+        if !watch.is_due(self.settings.schedule, view.now, uptime, &status) {
             return Ok(());
         }
         let plan = view.plan_circles(self.settings.circles.as_ref(), None);

@@ -107,7 +107,7 @@ impl FederatedLearning {
             &count_orders(&counts, &users, &histories),
             floor,
         );
-        let rough = build_rough((&items, &numbering), &kinds, &counts, &users, floor);
+        let rough = build_rough(&items, &numbering, &kinds, &counts, &users, floor);
         let lists = DomainLists { rough, ..lists.map_err(TrainingDataError::from)? };
         let dates = Vec::from_iter(
             items.iter().filter_map(|item| item.date.zip(numbering.number_of(&item.id))),

@@ -17,7 +17,8 @@ pub(super) fn number_kinds(items: &[ListedItem]) -> BTreeMap<u64, u32> {
 }
 
 pub(super) fn build_rough(
-    (items, numbering): (&[ListedItem], &ItemNumbering),
+    items: &[ListedItem],
+    numbering: &ItemNumbering,
     kinds: &BTreeMap<u64, u32>,
     counts: &DomainCounts,
     users: &[UserHistory],

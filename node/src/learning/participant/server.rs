@@ -80,7 +80,8 @@ impl FederatedLearning {
         };
         let run = self.require_coordinator(from, &begin.run).await?;
         let numbering = Arc::new(receive_items(rx, begin.items).await?);
-        let shape = (numbering.len(), usize::try_from(begin.dimensions).unwrap_or_default());
+        let items = numbering.len();
+        let dimensions = usize::try_from(begin.dimensions).unwrap_or_default();
         let mut participant =
             Participant::join_session(self, session_from_proto(begin, run)?, numbering).await?;
         send_reply(tx, Tell::Ready(LearnReady {})).await?;
@@ -97,7 +98,7 @@ impl FederatedLearning {
                 }
                 Ask::Round(asked) => {
                     let round = round_from_proto(&asked, &participant)?;
-                    let model = Arc::new(receive_model(rx, &round, shape).await?);
+                    let model = Arc::new(receive_model(rx, &round, items, dimensions).await?);
                     let at = RoundAttempt { round: asked.round, attempt: asked.attempt };
                     let update = participant.compute_update(at, round, model, asked.people).await?;
                     send_update(tx, &update).await?;
@@ -184,7 +185,8 @@ async fn receive_items(rx: &mut FrameReceiver, count: u32) -> Result<ItemNumberi
 async fn receive_model(
     rx: &mut FrameReceiver,
     round: &TrainingRound,
-    (items, dimensions): (usize, usize),
+    items: usize,
+    dimensions: usize,
 ) -> Result<bailiwick_learning::EmbeddingModel, Failure> {
     let shape = round.model_shape(items, dimensions);
     let mut assembler = ModelAssembler::new(shape);

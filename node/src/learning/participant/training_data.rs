@@ -166,11 +166,7 @@ impl FederatedLearning {
                 let (cipher, numbering, audience) =
                     (Arc::clone(&cipher), Arc::clone(numbering), Arc::clone(&audience));
                 self.run_blocking(move |learning| {
-                    Ok(learning.read_histories(
-                        (&rows, &cipher),
-                        &numbering,
-                        (*audience).as_ref(),
-                    )?)
+                    Ok(learning.read_histories(&rows, &cipher, &numbering, (*audience).as_ref())?)
                 })
             };
             all.add_group(group.scan(read).await?);
@@ -183,14 +179,15 @@ impl FederatedLearning {
 
     fn read_histories(
         &self,
-        (rows, cipher): (&RowReader, &RowCipher),
+        rows: &RowReader,
+        cipher: &RowCipher,
         numbering: &ItemNumbering,
         audience: Option<&RunAudience>,
     ) -> Result<DomainHistories, TrainingDataError> {
         let view = self.circle_view();
         let resolve_law = |person: &TrainingProfile| {
             let home = &person.facts.home;
-            self.policy.apply_leases(&self.policy.resolve(home, home, view.now), (home, home))
+            self.policy.apply_leases(&self.policy.resolve(home, home, view.now), home, home)
         };
         let permits = |person: &TrainingProfile| {
             may_train_on(

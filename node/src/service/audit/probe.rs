@@ -3,6 +3,7 @@
 //! A search that took any bytes would tell its caller whether a real name is in a domain's files. So the id and the marker
 //! are hashes of a seed, and the person's home signs the start of the row key.
 
+use bailiwick_auth::TokenUser;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject};
 use bailiwick_node_users::crypto::UserKey;
@@ -66,8 +67,8 @@ impl AuditService {
         let body = ProbeBody { domain: domain.clone(), seed, masked_key }.encode_to_vec();
         let signature = self.context.keys.signer.sign_for_audit(&[b"probe", &body]);
         let probe = BASE64URL_NOPAD.encode(&SignedProbe { body, signature }.encode_to_vec());
-        let token =
-            self.context.mint_own_token((&issuer, &subject, home), "recommend events person");
+        let user = TokenUser { issuer: &issuer, subject: &subject, home };
+        let token = self.context.mint_own_token(user, "recommend events person");
         Ok(v1::ResidencyProbe { domain, token, marker, probe })
     }
 

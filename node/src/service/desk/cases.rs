@@ -67,8 +67,10 @@ impl UserService {
     /// Returns an open case. Those of one user, kind and day with the same `detail` are one case.
     fn open_case(
         &self,
-        (user, home): (&LocalUser, &Jurisdiction),
-        (kind, detail): (CaseKind, &[u8]),
+        user: &LocalUser,
+        home: &Jurisdiction,
+        kind: CaseKind,
+        detail: &[u8],
         received: UnixMillis,
     ) -> StoredCase {
         let (law, today) = (self.context.resolve_law(home, home), self.context.now().0 / DAY_MS);
@@ -95,9 +97,9 @@ impl UserService {
         found: bool,
     ) -> StoredCase {
         let (by, now) = (name_staff(&call.staff), self.context.now());
-        let detail = (kind, by.as_deref().unwrap_or_default().as_bytes());
+        let detail = by.as_deref().unwrap_or_default().as_bytes();
         let received = call.query.received.map_or(now, |received| received.min(now));
-        let mut case = self.open_case((user, &call.query.home), detail, received);
+        let mut case = self.open_case(user, &call.query.home, kind, detail, received);
         (case.row.by, case.row.found) = (by, found);
         case
     }
@@ -146,8 +148,9 @@ impl UserService {
     ) -> Result<v1::Complaint, Failure> {
         request.check()?;
         let user = self.users.require_stored_user(caller).await?;
-        let detail = (CaseKind::Complaint, &request.encode_to_vec()[..]);
-        let case = self.open_case((&user, caller.home()), detail, self.context.now());
+        let detail = request.encode_to_vec();
+        let case =
+            self.open_case(&user, caller.home(), CaseKind::Complaint, &detail, self.context.now());
         let complaint = v1::Complaint {
             id: HEXLOWER.encode(&case.id),
             text: request.text,
@@ -168,7 +171,8 @@ impl UserService {
     /// Gives a guest's complaints to its account, where the person will look for the answers.
     pub(in crate::service) async fn move_complaints(
         &self,
-        (guest, account): (&LocalUser, &LocalUser),
+        guest: &LocalUser,
+        account: &LocalUser,
         asked_at: UnixMillis,
     ) -> Result<(), Failure> {
         if guest.shard.group.require_log_version(LogVersion::MOVED_CASES).is_err() {

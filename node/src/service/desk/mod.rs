@@ -7,6 +7,7 @@ mod cases;
 
 use std::collections::BTreeSet;
 
+use bailiwick_auth::TokenUser;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::Issuer;
 use bailiwick_proto::failure::Failure;
@@ -116,7 +117,7 @@ impl UserService {
                 && (token.server_key.is_none() || *issuer == token.issuer)
         });
         let to_caller = |issuer: &Issuer| {
-            let user = (issuer, &query.subject, &query.home);
+            let user = TokenUser { issuer, subject: &query.subject, home: &query.home };
             let mut caller =
                 self.context.caller_from_token(&self.context.mint_own_token(user, "person"))?;
             caller.verified.iter_mut().for_each(|own| own.homes.clone_from(&token.homes));

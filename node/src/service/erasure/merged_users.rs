@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_auth::VerifiedToken;
+use bailiwick_auth::{TokenUser, VerifiedToken};
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_node_users::crypto::{SealContext, UserKey};
 use bailiwick_node_users::read::{
@@ -67,7 +67,11 @@ impl ErasureService {
         let key = self.users.shards.secret.name_key();
         let plain = key.open_body(&name_context(), erasure.name.as_ref()?).ok()?;
         let UserName { issuer, subject, home } = UserName::decode(plain.as_slice()).ok()?;
-        let user = (&issuer.parse().ok()?, &subject.parse().ok()?, &home.parse().ok()?);
+        let user = TokenUser {
+            issuer: &issuer.parse().ok()?,
+            subject: &subject.parse().ok()?,
+            home: &home.parse().ok()?,
+        };
         Some(self.context.mint_own_token(user, "person"))
     }
 
@@ -209,7 +213,8 @@ impl ErasureService {
     /// Erases a guest whose history has joined an account, also in the domains that it has visited.
     pub(in crate::service) async fn erase_merged_guest(
         &self,
-        (caller, guest): (&VerifiedCaller, &LocalUser),
+        caller: &VerifiedCaller,
+        guest: &LocalUser,
         account: UserKey,
         asked: UnixMillis,
     ) -> Result<(), Failure> {

@@ -221,7 +221,7 @@ impl ErasureService {
         let (members, are_linked_done, slices) = futures::join!(
             self.ask_members(&user.shard, &own.progress),
             self.are_all_done(&linked),
-            self.report_slices((&own, caller.token.as_ref()), &linked),
+            self.report_slices(&own, caller.token.as_ref(), &linked),
         );
         let members_done = are_linked_done && have_all_erased(&members, &own.progress);
         let members = self.describe_members(members, &own.progress);
@@ -369,7 +369,7 @@ impl ErasureService {
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),
             backed_up_until_ms: self
                 .upkeep
-                .backed_up_until(id, (request.log_index, erased), self.context.now())
+                .backed_up_until(id, request.log_index, erased, self.context.now())
                 // Only the holders of a group look at its backup.
                 .filter(|_| rows.is_some())
                 .map(|at| at.0),

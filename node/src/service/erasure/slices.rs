@@ -123,7 +123,8 @@ impl ErasureService {
     /// Returns whether the domain had the user; `None` if it did not confirm the erasure.
     async fn send_erasure(
         &self,
-        (receipt, pending): (&[u8; 32], &PendingSliceErasure),
+        receipt: &[u8; 32],
+        pending: &PendingSliceErasure,
         domain: &DomainId,
         within: Duration,
     ) -> Option<bool> {
@@ -147,7 +148,7 @@ impl ErasureService {
         pending: &PendingSliceErasure,
         domain: &DomainId,
     ) -> Result<(), Failure> {
-        let confirmed = self.send_erasure((receipt, pending), domain, ERASURE_TIMEOUT).await;
+        let confirmed = self.send_erasure(receipt, pending, domain, ERASURE_TIMEOUT).await;
         let shard = confirmed.and_then(|_| self.users.shards.find(&pending.group));
         let shard = shard
             .ok_or_else(|| Failure::new(ErrorKind::Unavailable, "the domain did not confirm it"))?;
@@ -160,14 +161,17 @@ impl ErasureService {
     /// Starts the open parts of a person's erasures again. Returns the least progress of each other domain.
     pub(super) async fn report_slices(
         &self,
-        own: (&LocatedErasure, Option<&String>),
+        own: &LocatedErasure,
+        own_token: Option<&String>,
         linked: &[LocatedErasure],
     ) -> Vec<v1::SliceErasure> {
         let mut reports = Vec::new();
-        for (erasure, token) in std::iter::once(own).chain(linked.iter().map(|it| (it, None))) {
+        for (erasure, token) in
+            std::iter::once((own, own_token)).chain(linked.iter().map(|it| (it, None)))
+        {
             self.queue_slice_erasures(erasure, token);
-            for slice in &erasure.progress.slices {
-                reports.push(self.report_slice(erasure, token, slice));
+            for (domain, erased_at) in &erasure.progress.slices {
+                reports.push(self.report_slice(erasure, token, domain, *erased_at));
             }
         }
         let mut reports = join_all(reports).await;
@@ -181,11 +185,11 @@ impl ErasureService {
         &self,
         erasure: &LocatedErasure,
         token: Option<&String>,
-        (domain, erased_at): &(DomainId, Option<UnixMillis>),
+        domain: &DomainId,
+        mut erased_at: Option<UnixMillis>,
     ) -> v1::SliceErasure {
         let client = self.users.remote_domains.with_timeout(FILES_TIMEOUT);
         let request = SliceFilesRequest { receipt: erasure.receipt.into() };
-        let mut erased_at = *erased_at;
         let pending = match erased_at {
             None => Some("that domain has yet to confirm it"),
             Some(at) => match client.call_domain::<rpc::SliceFiles>(domain, &request).await {
@@ -218,7 +222,7 @@ impl ErasureService {
         domain: &DomainId,
     ) -> Option<bool> {
         let pending = self.prepare_slices(erasure, token)?;
-        self.send_erasure((&erasure.receipt, &pending), domain, FILES_TIMEOUT).await
+        self.send_erasure(&erasure.receipt, &pending, domain, FILES_TIMEOUT).await
     }
 
     /// Tells a user's home whether this domain's files are rid of the slice.

@@ -31,6 +31,7 @@ use super::orders::OrderLines;
 use super::store::StoredEvents;
 use super::{EventService, PendingEvents, RecordError};
 use crate::service::grpc::{RpcResult, collect_stream};
+use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
 /// The users whose commands are under way at once. One sync of the log serves all of them.
@@ -130,7 +131,7 @@ impl ImportService {
     ) -> BTreeMap<Subject, UserRows> {
         let mut users = BTreeMap::new();
         for (line, row) in (1..).zip(rows) {
-            if let Err(failure) = self.add_row(token, (line, row), now, &mut users) {
+            if let Err(failure) = self.add_row(token, line, row, now, &mut users) {
                 report.leave_out(&failure.message, 1, [line]);
             }
         }
@@ -140,7 +141,8 @@ impl ImportService {
     fn add_row(
         &self,
         token: &VerifiedToken,
-        (line, row): (u32, v1::ImportedEvent),
+        line: u32,
+        row: v1::ImportedEvent,
         now: UnixMillis,
         users: &mut BTreeMap<Subject, UserRows>,
     ) -> Result<(), Failure> {
@@ -232,14 +234,13 @@ impl ImportService {
         let decision = decide_with(&law, &request_facts);
         // Rows that are only counted leave no trace of their user.
         let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_));
-        let places = (&facts.home, &facts.location);
-        users.log_user_decision(
-            "import",
-            is_linked.then_some(&user),
-            places,
-            &request_facts,
-            &decision,
-        )?;
+        let logged = DecisionSubject {
+            operation: "import",
+            user: is_linked.then_some(&user),
+            home: &facts.home,
+            location: &facts.location,
+        };
+        users.log_user_decision(logged, &request_facts, &decision)?;
         let LocalUser { key, shard } = user;
         if shard.group.require_log_version(LogVersion::EXPIRY).is_err() {
             let undos = rows.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo);
@@ -258,7 +259,7 @@ impl ImportService {
             linked_from: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };
-        let stored = self.store_rows(&pending, &decision, (lines, &orders), &mut report).await?;
+        let stored = self.store_rows(&pending, &decision, lines, &orders, &mut report).await?;
         Ok((report, stored))
     }
 
@@ -267,7 +268,8 @@ impl ImportService {
         &self,
         pending: &PendingEvents,
         decision: &Decision,
-        (lines, orders): (Vec<u32>, &OrderLines),
+        lines: Vec<u32>,
+        orders: &OrderLines,
         report: &mut ImportEventsResponse,
     ) -> Result<StoredEvents, Failure> {
         pending.check_kinds()?;

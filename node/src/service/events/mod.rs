@@ -40,8 +40,9 @@ use tokio::time::timeout;
 use tonic::{Request, Response};
 
 pub use self::import::ImportService;
-#[cfg(any(feature = "mutants", debug_assertions))]
 use super::CatalogService;
+#[cfg(any(feature = "mutants", debug_assertions))]
+use crate::service::log_decision::DecisionSubject;
 use bailiwick_node_cluster::replication::{ClockMonitor, RaftGroup};
 use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::UserKey;
@@ -189,7 +190,7 @@ impl EventService {
             Err(_) if batch.events.iter().all(|event| event.kind.is_instruction()) => {
                 self.context.require_law(&verified.home, &verified.home)?;
                 let known = self.context.resolve_law(&verified.home, &caller.location);
-                self.context.policy.apply_leases(&known, (&verified.home, &caller.location))
+                self.context.policy.apply_leases(&known, &verified.home, &caller.location)
             }
             law => law?,
         };
@@ -230,8 +231,13 @@ impl EventService {
             facts = self.add_stored_facts(&pending, newest)?;
             decision = decide_with(&law, &facts);
         }
-        let places = (caller.home(), &caller.location);
-        self.users.log_user_decision("events", user.at_home.as_ref(), places, &facts, &decision)?;
+        let logged = DecisionSubject {
+            operation: "events",
+            user: user.at_home.as_ref(),
+            home: caller.home(),
+            location: &caller.location,
+        };
+        self.users.log_user_decision(logged, &facts, &decision)?;
         match self.store_events(caller, &law, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),

@@ -55,9 +55,9 @@ impl EventService {
         let build = |attempt| {
             shard.builder.record_revenue(shard.group.reader(), changes, retry_time(now, attempt))
         };
-        let target = (shard, self.context.time_limits.events_timeout);
+        let within = self.context.time_limits.events_timeout;
         let proposed =
-            self.propose_events_with_retry(target, build, decode_anonymous_outcome).await;
+            self.propose_events_with_retry(shard, within, build, decode_anonymous_outcome).await;
         proposed.map(drop).map_err(error_to_failure)
     }
 }

@@ -112,7 +112,7 @@ impl EventService {
         }
         if !has_links && decision.home_domain.as_ref() == Some(here) {
             let (user, is_stored) = (pending.user(), stored.linked.0.accepted > 0);
-            let noted = self.users.note_facts(&user, (&pending.facts, pending.asked_at), is_stored);
+            let noted = self.users.note_facts(&user, &pending.facts, pending.asked_at, is_stored);
             finish_in_time(pending, noted).await?;
         }
         stored.counted = self.store_aggregate(pending, &counted, counting).await?;
@@ -150,8 +150,7 @@ impl EventService {
             let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
             shard.builder.record_instructions(shard.group.reader(), &pending.key, events, when)
         };
-        self.propose_events_with_retry((shard, pending.timeout), build, CommandOutcome::decode)
-            .await
+        self.propose_events_with_retry(shard, pending.timeout, build, CommandOutcome::decode).await
     }
 
     /// Divides events into the commands that store them. Before this replica of the catalog is confirmed, it may lack
@@ -188,7 +187,7 @@ impl EventService {
                 )
             };
             let part = self
-                .propose_events_with_retry((shard, pending.timeout), build, CommandOutcome::decode)
+                .propose_events_with_retry(shard, pending.timeout, build, CommandOutcome::decode)
                 .await?;
             add_outcome(&mut stored, &part);
         }
@@ -218,11 +217,7 @@ impl EventService {
                 )
             };
             let part = self
-                .propose_events_with_retry(
-                    (shard, pending.timeout),
-                    build,
-                    decode_anonymous_outcome,
-                )
+                .propose_events_with_retry(shard, pending.timeout, build, decode_anonymous_outcome)
                 .await?;
             add_outcome(&mut stored, &part);
         }
@@ -238,13 +233,14 @@ impl EventService {
     /// built again.
     pub(super) async fn propose_events_with_retry(
         &self,
-        (shard, within): (&UserShard, Duration),
+        shard: &UserShard,
+        within: Duration,
         build: impl Fn(usize) -> Result<Pinned<Bytes>, CommandBuildError>,
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {
         for attempt in 0..BUILD_ATTEMPTS_MAX {
             let command = shard.group.read(|_| build(attempt)).await?;
-            match self.propose_events((shard, within), &command, decode).await {
+            match self.propose_events(shard, within, &command, decode).await {
                 Err(RecordError::Failed(failure)) if failure.kind == ErrorKind::Stale => {
                     let caught_up =
                         shard.group.read_barrier(self.context.time_limits.read_timeout).await;
@@ -258,7 +254,8 @@ impl EventService {
 
     async fn propose_events(
         &self,
-        (shard, within): (&UserShard, Duration),
+        shard: &UserShard,
+        within: Duration,
         command: &Pinned<Bytes>,
         decode: fn(&[u8]) -> Result<CommandOutcome, CommandRefusal>,
     ) -> Result<(CommandOutcome, u64), RecordError> {

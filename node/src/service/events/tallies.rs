@@ -26,14 +26,14 @@ impl EventService {
     pub(in crate::service) async fn propose_tallies(
         &self,
         group: usize,
-        changes: (&[TallyChange], &[CensusRow]),
+        tallies: &[TallyChange],
+        census: &[CensusRow],
     ) -> Result<CommandOutcome, Failure> {
         let shard = &self.users.shards.shard_at(group, None);
         shard.group.open().await?;
         shard.group.require_log_version(LogVersion::REPORT)?;
         let now = self.clock_monitor.now()?;
         let build = |attempt| {
-            let (tallies, census) = changes;
             shard.builder.record_tallies(
                 shard.group.reader(),
                 tallies,
@@ -41,9 +41,9 @@ impl EventService {
                 retry_time(now, attempt),
             )
         };
-        let target = (shard, self.context.time_limits.events_timeout);
+        let within = self.context.time_limits.events_timeout;
         let proposed =
-            self.propose_events_with_retry(target, build, decode_anonymous_outcome).await;
+            self.propose_events_with_retry(shard, within, build, decode_anonymous_outcome).await;
         Ok(proposed.map_err(error_to_failure)?.0)
     }
 
@@ -116,7 +116,7 @@ impl EventService {
             }
         }
         let proposals =
-            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, (changes, &[])));
+            by_group.iter().map(|(group, changes)| self.propose_tallies(*group, changes, &[]));
         let mut total = CommandOutcome::default();
         for outcome in futures::future::join_all(Vec::from_iter(proposals)).await {
             let outcome = outcome?;

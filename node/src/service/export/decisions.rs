@@ -49,7 +49,8 @@ impl DecisionFinder {
     pub(super) async fn add_decisions(
         &self,
         token: &VerifiedToken,
-        (user, guests): (&UserKey, &[LocalUser]),
+        user: &UserKey,
+        guests: &[LocalUser],
         before: Option<UnixMillis>,
         export: &mut v1::ExportResponse,
     ) -> Result<(), Failure> {
@@ -94,7 +95,7 @@ impl DecisionFinder {
         records.retain(|(_, record)| record.at_ms >= since_ms && is_allowed(&record.home));
         export.decisions = records
             .into_iter()
-            .map(|found| decision_to_proto(found, &self.users.context.keys.cluster))
+            .map(|(node, record)| decision_to_proto(node, record, &self.users.context.keys.cluster))
             .collect();
         export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
         Ok(())
@@ -153,7 +154,8 @@ impl DecisionFinder {
 }
 
 fn decision_to_proto(
-    (node, record): (&NodeId, DecisionRecord),
+    node: &NodeId,
+    record: DecisionRecord,
     ring: &ClusterKeyRing,
 ) -> v1::LoggedDecision {
     let (id, label) = (&record.log_id, &record.label);

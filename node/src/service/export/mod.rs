@@ -71,8 +71,8 @@ impl UserService {
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();
         export.profile = profile_to_proto(&record.profile);
         export.facts = record.facts.as_ref().map(facts_to_proto);
-        let (token, ids) = (caller.require_token()?, (&user.key, guests.as_slice()));
-        self.decisions.add_decisions(token, ids, before, &mut export).await?;
+        let token = caller.require_token()?;
+        self.decisions.add_decisions(token, &user.key, &guests, before, &mut export).await?;
         let reader = shard.group.reader();
         export.found = Some(has_rows(reader, &user.key)? || !export.decisions.is_empty());
         export.complaints = self.list_complaints(user).await?;
@@ -115,7 +115,7 @@ impl UserService {
         }
         let mut export = v1::ExportResponse::default();
         self.decisions
-            .add_decisions(caller.require_token()?, (&user.key, &[]), None, &mut export)
+            .add_decisions(caller.require_token()?, &user.key, &[], None, &mut export)
             .await?;
         if !export.decisions.is_empty() {
             return Ok(true);

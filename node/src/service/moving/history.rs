@@ -20,6 +20,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 
 use super::{UserMove, unfinished_move, unreadable_answer};
+use crate::service::log_decision::DecisionSubject;
 use crate::service::user::access::LocalUser;
 
 const NOT_LINKED: &str =
@@ -94,9 +95,16 @@ impl UserMove<'_> {
             let decision = decide_with(&law, &facts);
             if logged.replace(facts) != Some(facts) {
                 self.service.users.log_user_decision(
-                    if matches!(source, HistorySource::Guest(..)) { "merge" } else { "move" },
-                    Some(&self.user),
-                    (&stored.home, &stored.home),
+                    DecisionSubject {
+                        operation: if matches!(source, HistorySource::Guest(..)) {
+                            "merge"
+                        } else {
+                            "move"
+                        },
+                        user: Some(&self.user),
+                        home: &stored.home,
+                        location: &stored.home,
+                    },
                     &facts,
                     &decision,
                 )?;
@@ -116,7 +124,7 @@ impl UserMove<'_> {
             });
             let select = |rows| {
                 let mut found = MovedHistory::default();
-                let selected = self.select_events(&rows, (&page, &record), &decision, &mut found);
+                let selected = self.select_events(&rows, &page, &record, &decision, &mut found);
                 std::future::ready(selected.map(|events| (events, found)))
             };
             let (events, found) = self.user.shard.group.scan(select).await?;
@@ -135,7 +143,8 @@ impl UserMove<'_> {
     fn select_events(
         &self,
         rows: &RowReader,
-        (page, record): (&HistoryPage, &UserRecord),
+        page: &HistoryPage,
+        record: &UserRecord,
         decision: &Decision,
         moved: &mut MovedHistory,
     ) -> Result<Vec<UserEvent>, Failure> {

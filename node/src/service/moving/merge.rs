@@ -169,7 +169,7 @@ impl UserService {
         }
         self.users.note_token_of_change(account.caller, &account.user).await;
         let link = self.link_parties(account, guest, guest_time).await?;
-        self.move_complaints((&guest.user, &account.user), asked_at).await?;
+        self.move_complaints(&guest.user, &account.user, asked_at).await?;
         let handover = self.build_handover(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &handover).await?;
         // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.
@@ -179,12 +179,14 @@ impl UserService {
                 == handover.fingerprint;
         let later = guest_time.plus_ms(1);
         if is_erased {
-            let (known, party) = (self.users.read_known(&guest.user)?, (guest.caller, &guest.user));
-            self.erasures.erase_merged_guest(party, account.user.key, guest_time).await?;
+            let known = self.users.read_known(&guest.user)?;
+            self.erasures
+                .erase_merged_guest(guest.caller, &guest.user, account.user.key, guest_time)
+                .await?;
             self.store_merge(&guest.user, link, later).await?;
             self.users.merge_choices(&guest.user, UserClaim::Arrival(&known), later).await?;
         }
-        self.users.note_facts(&guest.user, (&guest.facts, later), true).await?;
+        self.users.note_facts(&guest.user, &guest.facts, later, true).await?;
         self.users.share_word(&guest.user).await?;
         let is_kept = !is_erased
             && self.build_handover(&guest.user, self.context.domain()).await?.has_history;

@@ -223,14 +223,14 @@ impl UserMove<'_> {
                 stated_at: UnixMillis(child.stated_ms),
                 ..stated.clone()
             };
-            service.users.note_facts(&self.user, (&former, asked_at), true).await?;
+            service.users.note_facts(&self.user, &former, asked_at, true).await?;
         }
         if handover.is_account
             && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
             service.store_merge(&self.user, MergedRow::default(), asked_at).await?;
         }
-        service.users.note_facts(&self.user, (&stated, asked_at), false).await
+        service.users.note_facts(&self.user, &stated, asked_at, false).await
     }
 
     async fn adopt_blocks_and_slices(&self, handover: &Handover) -> Result<(), Failure> {

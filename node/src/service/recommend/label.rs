@@ -47,10 +47,12 @@ impl RecommendService {
     /// Labels a list. Abroad a user's list is neither counted nor part of an experiment, but its clicks count at home.
     pub(super) async fn label_list(
         &self,
-        (caller, user): (&VerifiedCaller, &UserContext),
+        caller: &VerifiedCaller,
+        user: &UserContext,
         query: &RecommendQuery,
         law: &ApplicableLaw,
-        (decision, age_band): (&Decision, AgeBand),
+        decision: &Decision,
+        age_band: AgeBand,
     ) -> Result<LabeledList, Failure> {
         let mut random = [[0; 8]; 2];
         self.context.entropy.fill(random.as_flattened_mut())?;

@@ -80,6 +80,14 @@ struct RankedResponse {
     measured: Option<MeasuredList>,
 }
 
+/// The user for whom a list is ranked.
+#[derive(Clone, Copy)]
+struct RankedUser<'a> {
+    caller: &'a VerifiedCaller,
+    context: &'a UserContext,
+    record: Option<&'a Arc<OpenUser>>,
+}
+
 /// Recommends items.
 pub struct RecommendService {
     pub(crate) context: Arc<ServiceContext>,
@@ -149,20 +157,20 @@ impl RecommendService {
         let known = self.context.resolve_law(caller.home(), &caller.location);
         let load = self.users.load_user_context(caller, None, query.receipt.as_deref(), &known);
         let mut user = meter.await_stage(RequestStage::User, load).await?;
-        let law = self.context.policy.apply_leases(&known, (caller.home(), &caller.location));
+        let law = self.context.policy.apply_leases(&known, caller.home(), &caller.location);
         let facts = RequestFacts {
             purpose: query.purpose,
             local_hour: query.local_hour,
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
-        let list =
-            self.label_list((caller, &user), &query, &law, (&decision, facts.age_band)).await?;
+        let list = self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
         query.is_control = list.label.is_control;
         let (record, source) = self.read_profile(caller, &mut user, &decision, &law).await?;
         let draws = asked.and_then(|asked| self.exploration_rng(caller, &decision, asked));
+        let ranked_for = RankedUser { caller, context: &user, record: record.as_ref() };
         let RankedResponse { response: mut answer, floors_unmet, explored, measured } =
-            self.rank_items(caller, (&query, shown), &user, &decision, record.as_ref(), draws)?;
+            self.rank_items(ranked_for, &query, shown, &decision, draws)?;
         if answer.encoded_len() > ANSWER_BYTES_MAX {
             let words = format!(
                 "the list has over {} MiB; lower limit, or include less",
@@ -171,8 +179,8 @@ impl RecommendService {
             return Err(Failure::invalid_field("include", words));
         }
         let label = ListLabel { items: Some(answer.items.len() as u32), ..list.label.clone() };
-        let named = (caller, user.at_home.as_ref());
-        let log = || self.users.log_list(named, &facts, &decision, (list.nonce, &label));
+        let at_home = user.at_home.as_ref();
+        let log = || self.users.log_list(caller, at_home, &facts, &decision, list.nonce, &label);
         let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
         self.users.log_explored(&log_id, explored)?;
         let told = decision_with_source(&decision, source, text_id);
@@ -229,13 +237,13 @@ impl RecommendService {
 
     fn rank_items(
         &self,
-        caller: &VerifiedCaller,
-        (query, shown): (&RecommendQuery, ShownItems),
-        user: &UserContext,
+        ranked_for: RankedUser<'_>,
+        query: &RecommendQuery,
+        shown: ShownItems,
         decision: &Decision,
-        record: Option<&Arc<OpenUser>>,
         draws: Option<CounterRng>,
     ) -> Result<RankedResponse, Failure> {
+        let RankedUser { caller, context: user, record } = ranked_for;
         let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
         let (catalog, now) = (self.catalog.view(), self.context.now());

@@ -134,8 +134,9 @@ impl EventService {
         let mut tallies = tallies.chunks(limits::EVENTS_MAX);
         let mut census = census.chunks(CENSUS_CELLS_PER_COMMAND);
         while tallies.len() + census.len() > 0 {
-            let part = (tallies.next().unwrap_or_default(), census.next().unwrap_or_default());
-            if let Err(failure) = self.propose_tallies(0, part).await {
+            let changes = tallies.next().unwrap_or_default();
+            let rows = census.next().unwrap_or_default();
+            if let Err(failure) = self.propose_tallies(0, changes, rows).await {
                 tracing::debug!(%failure, "the reports miss some counts");
             }
         }

@@ -42,7 +42,8 @@ pub(super) fn report_experiments(
     experiments.retain(|(row, _), _| only_row.is_none_or(|only| only == row));
     let mut reports = Vec::from_iter(experiments.into_iter().map(|(name, (days, cells))| {
         let (cells, _) = fold_small_cells(cells, k_min);
-        let (kinds, amounts) = (running.get(&name), sum_revenue(revenue, &name, terms));
+        let (row, id) = &name;
+        let (kinds, amounts) = (running.get(&name), sum_revenue(revenue, row, *id, terms));
         v1::ExperimentReport {
             is_running: kinds.is_some(),
             main_kind: kinds.map(|[main, _]| main.as_str().to_owned()),
@@ -65,12 +66,12 @@ pub(super) fn report_experiments(
 /// Returns the revenue of both arms by currency, over the days and months on which both had enough buyers.
 fn sum_revenue(
     stored: &StoredRevenue,
-    (row, id): &(String, u32),
+    row: &str,
+    id: u32,
     terms: &ReportTerms<'_>,
 ) -> RevenueCells<1, 2> {
     let place_cell = |label: &ListLabel| {
-        ((&label.row, label.experiment) == (row, *id))
-            .then_some(([], usize::from(label.is_control)))
+        (label.row == row && label.experiment == id).then_some(([], usize::from(label.is_control)))
     };
     let mut sums = RevenueCells::new();
     for shown in release_cells(stored, place_cell, terms.today, terms.k_min) {

@@ -72,7 +72,8 @@ impl UserAccess {
     pub(in crate::service) async fn note_facts(
         &self,
         user: &LocalUser,
-        (stated, asked_at): (&StoredRequestFacts, UnixMillis),
+        stated: &StoredRequestFacts,
+        asked_at: UnixMillis,
         is_stored: bool,
     ) -> Result<(), Failure> {
         let known = self.read_known(user)?;
@@ -119,7 +120,7 @@ impl UserAccess {
                 return;
             }
         }
-        let noted = self.note_facts(user, (&stated, caller.asked_at), true);
+        let noted = self.note_facts(user, &stated, caller.asked_at, true);
         if !matches!(timeout(self.context.time_limits.read_timeout, noted).await, Ok(Ok(()))) {
             tracing::debug!("the facts of a token wait for its next request");
         }

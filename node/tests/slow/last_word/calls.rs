@@ -45,7 +45,7 @@ pub async fn create_keys(world: &TestCluster) -> ServerKeys {
 
 impl Life<'_> {
     fn caller(&self, name: &str, call: &Call) -> edge::Caller {
-        let mut caller = self.world.caller_of_age(name, (call.home.1, call.age), SCOPES);
+        let mut caller = self.world.caller_of_age(name, call.home.1, call.age, SCOPES);
         if call.is_by_key {
             let (home, age_band) = (Some(call.home.1.into()), Some(call.age.to_string()));
             caller.user = Some(edge::NamedUser {
@@ -128,7 +128,11 @@ impl Life<'_> {
     }
 
     /// Returns the list of an advertisement.
-    pub async fn fetch_mail(&self, (domain, home): Home) -> v1::RecommendResponse {
+    pub async fn fetch_mail(
+        &self,
+        domain: &'static str,
+        home: &'static str,
+    ) -> v1::RecommendResponse {
         let entry = v1::BatchRequestEntry {
             user: Some(self.name.clone()),
             home: Some(home.into()),

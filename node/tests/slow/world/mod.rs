@@ -260,13 +260,14 @@ impl TestCluster {
     }
 
     pub fn caller(&self, subject: &str, home: &str, scopes: &str) -> edge::Caller {
-        self.caller_of_age(subject, (home, AgeBand::Adult), scopes)
+        self.caller_of_age(subject, home, AgeBand::Adult, scopes)
     }
 
     pub fn caller_of_age(
         &self,
         subject: &str,
-        (home, age_band): (&str, AgeBand),
+        home: &str,
+        age_band: AgeBand,
         scopes: &str,
     ) -> edge::Caller {
         let token = NewToken {
