@@ -92,7 +92,10 @@ impl BlobTransfer {
         let path = store.blob_path(&content.sha256);
         let opened = self
             .offload
-            .call(move || File::open(path).ok().filter(|_| may_send(&content.sha256)))
+            .call(move || {
+                let file = File::open(path).ok()?;
+                may_send(&content.sha256).then_some(file)
+            })
             .await;
         let missing = || {
             Failure::new(ErrorKind::NotFound, "this node has no such file for the caller's domain")

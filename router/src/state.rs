@@ -330,12 +330,11 @@ impl RouterState {
         let places = RoutingContext {
             local_domain: &self.local_domain,
             home,
-            location: law
-                .location
-                .domain
-                .as_ref()
-                .filter(exists)
-                .filter(|_| admitted.server_key.is_none()),
+            location: if admitted.server_key.is_none() {
+                law.location.domain.as_ref().filter(exists)
+            } else {
+                None
+            },
             processors: &processors,
             reachable: &up,
         };

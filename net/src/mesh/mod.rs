@@ -420,7 +420,8 @@ impl MeshInner {
         let handshakes = Arc::new(Semaphore::new(self.config.handshakes_max));
         while let Some(incoming) = self.transport.accept().await {
             let full = self.incoming_connections.get() >= self.config.connections_max as u64;
-            let Some(permit) = handshakes.clone().try_acquire_owned().ok().filter(|_| !full) else {
+            let permit = if full { None } else { handshakes.clone().try_acquire_owned().ok() };
+            let Some(permit) = permit else {
                 self.metrics.handshakes_shed.inc();
                 incoming.refuse();
                 continue;

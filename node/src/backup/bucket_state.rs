@@ -48,7 +48,7 @@ impl BucketState {
         object: PutPayload,
     ) -> Result<PutResult, BackupError> {
         let tag = self.tags.lock().remove(path);
-        let tag = tag.filter(|_| !self.lacks_conditions.load(Ordering::Relaxed));
+        let tag = if self.lacks_conditions.load(Ordering::Relaxed) { None } else { tag };
         if let Some(tag) = &tag {
             let mode = PutMode::Update(UpdateVersion { e_tag: Some(tag.clone()), version: None });
             if let Ok(written) = objects.put_opts(path, object.clone(), mode.into()).await {

@@ -122,7 +122,8 @@ impl BackupStore {
             else {
                 continue;
             };
-            let copied = known.files.get(&name).copied().filter(|_| round != BackupRound::Full);
+            let copied =
+                if round == BackupRound::Full { None } else { known.files.get(&name).copied() };
             let length = copied
                 .filter(|copied| may_wait && can_wait(*copied, length, known.at_ms, now))
                 .unwrap_or(length);

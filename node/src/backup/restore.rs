@@ -320,7 +320,8 @@ impl NodeRestore {
         let manifest = manifest
             .ok_or_else(|| BackupError::damaged(&format!("{name}/manifest"), "is missing"))?;
         self.backup.check_epoch(&manifest)?;
-        let until = self.options.until_ms.map(UnixMillis).filter(|_| *group != GroupId::Control);
+        let until =
+            if *group == GroupId::Control { None } else { self.options.until_ms.map(UnixMillis) };
         let mut opened = self.open_replica(group, until)?;
         let machine = &mut opened.machine;
         let unbroken = manifest.chains.split_at(find_unbroken(&manifest)).1;
@@ -376,8 +377,11 @@ impl NodeRestore {
         chains: &[BackupChain],
         reached: &mut UnixMillis,
     ) -> Result<(), BackupError> {
-        let until =
-            self.options.until_ms.map(UnixMillis).filter(|_| matches!(group, GroupId::Catalog(_)));
+        let until = if matches!(group, GroupId::Catalog(_)) {
+            self.options.until_ms.map(UnixMillis)
+        } else {
+            None
+        };
         for chain in chains {
             let (objects, gap) = self.backup.list_log(group, chain).await?;
             for names in objects.chunks(FETCHED_OBJECTS_MAX) {

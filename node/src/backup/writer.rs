@@ -171,7 +171,11 @@ impl BackupWriter {
             let copied = self.run_round(BackupPart::Group(&group), BackupRound::Timed).await;
             let failed_rounds =
                 *self.rounds.get(&PartName::Group(group.id().clone()))?.lock().await;
-            copied.err().filter(|_| self.settings.interval * failed_rounds < HELD_REWRITE_MAX)
+            if self.settings.interval * failed_rounds < HELD_REWRITE_MAX {
+                copied.err()
+            } else {
+                None
+            }
         });
         if let Some(error) = join_all(Vec::from_iter(groups)).await.into_iter().flatten().next() {
             return Err(BackupError::other(format!("the rewrite waits for the backup: {error}")));

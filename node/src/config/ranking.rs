@@ -164,7 +164,7 @@ fn parse_ratio(errors: &mut ErrorCollector, name: &str, value: Option<f64>) -> R
 
 fn parse_half_life(days: f64) -> Result<NonZeroU64, String> {
     let within = (0.0..=HALF_LIFE_DAYS_MAX).contains(&days);
-    let ms = NonZeroU64::new((days * DAY_MS as f64) as u64).filter(|_| within);
+    let ms = if within { NonZeroU64::new((days * DAY_MS as f64) as u64) } else { None };
     ms.ok_or_else(|| format!("{days} is not a number of days above 0, up to {HALF_LIFE_DAYS_MAX}"))
 }
 

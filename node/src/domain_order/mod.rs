@@ -243,8 +243,10 @@ impl DomainOrder {
             // The leader may stand in another domain, so only this node's own refusal counts.
             self.client.group.read_barrier(ORDER_TIMEOUT).await?;
             let shared = Arc::clone(&self.control.view().shared_ledger);
-            let is_missing = shared.find_position(&statement.signature).is_none();
-            let Some(refusal) = shared.judge(&statement).err().filter(|_| is_missing) else {
+            if shared.find_position(&statement.signature).is_some() {
+                return passed;
+            }
+            let Some(refusal) = shared.judge(&statement).err() else {
                 return passed;
             };
             tracing::error!(%refusal, "a statement is void, since another domain's came first");

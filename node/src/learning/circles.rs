@@ -111,7 +111,7 @@ impl CircleView {
                 .fold(0.0, f64::max);
             budget.map(|budget| PlannedNoise { budget, spent: PrivacyCost(spent) })
         };
-        let named = named.filter(|_| self.alone.is_none());
+        let named = if self.alone.is_none() { named } else { None };
         self.law().plan_circles(&self.list_domains().cloned().collect(), named, noise)
     }
 

@@ -225,12 +225,8 @@ impl LocalMachine {
     pub(crate) async fn check_names(self: Arc<Self>, control: Arc<ControlState>) {
         loop {
             let view = control.view();
-            let seeds = self
-                .config
-                .seeds
-                .iter()
-                .filter(|_| view.nodes.is_empty())
-                .map(|seed| &seed.peer_address);
+            let seeds = if view.nodes.is_empty() { self.config.seeds.as_slice() } else { &[] };
+            let seeds = seeds.iter().map(|seed| &seed.peer_address);
             let peers = view.nodes.values().map(|node| &node.peer_address);
             let own = self.config.advertise_peers.iter();
             let mut names: Vec<&HostAddress> = own.chain(seeds).chain(peers).collect();

@@ -39,10 +39,13 @@ pub(crate) async fn agree_on_epoch(cluster: Arc<ClusterService>) {
             continue;
         }
         let peers = view.nodes.keys().filter(|node| node.domain == own.domain && **node != own);
-        let peers = peers.filter(|_| !is_planted(Mutant::EpochEarly));
-        let hellos = Vec::from_iter(
-            peers.map(|peer| cluster.peer_statuses.read_hello(peer, |hello, _| hello.clone())),
-        );
+        let hellos = if is_planted(Mutant::EpochEarly) {
+            Vec::new()
+        } else {
+            Vec::from_iter(
+                peers.map(|peer| cluster.peer_statuses.read_hello(peer, |hello, _| hello.clone())),
+            )
+        };
         if let Some(epoch) = choose_epoch(&ring.check_values(), &hellos)
             .filter(|epoch| *epoch > ring.current_epoch())
         {

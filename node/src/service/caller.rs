@@ -96,7 +96,10 @@ impl VerifiedCaller {
 
     /// The user and the app that a consent receipt of this caller must name.
     pub(super) fn receipt_subject(&self) -> Option<(UserDigest, &str)> {
-        let verified = self.verified.as_ref().filter(|_| self.wants_receipt)?;
+        if !self.wants_receipt {
+            return None;
+        }
+        let verified = self.verified.as_ref()?;
         let digest = UserDigest::from_identity(&verified.issuer, verified.user_subject());
         Some((digest, &verified.app.azp))
     }

@@ -97,7 +97,7 @@ impl Tokens for UserService {
             (self.context.mint_token(&user), user.has_scope(TokenScope::Person));
         let to_page = |edge: &String| format!("{}/me#{token}", edge.trim_end_matches('/'));
         Ok(Response::new(v1::UserToken {
-            data_page: home_edge.as_ref().filter(|_| has_page).map(to_page),
+            data_page: if has_page { home_edge.as_ref().map(to_page) } else { None },
             expires_at: time_to_rfc3339(user.expires).unwrap_or_default(),
             token,
             home_edge,

@@ -271,8 +271,10 @@ impl NodeRegistrar {
     async fn state_first_keys(&self) {
         let (ledger, domain) =
             (Arc::clone(&self.parts.control.view().ledger), self.parts.context.domain());
-        let Some(first) = self.plan.first_staff.clone().filter(|_| !ledger.has_staff(domain))
-        else {
+        if ledger.has_staff(domain) {
+            return;
+        }
+        let Some(first) = self.plan.first_staff.clone() else {
             return;
         };
         if self.plan.policies_dir.is_none() {

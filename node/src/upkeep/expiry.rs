@@ -90,7 +90,8 @@ impl Upkeep {
         let last = read_last_scan(shard.group.reader())?;
         let is_held =
             order == ScanOrder::IfDue && last.is_none_or(|last| self.now().0 < last.holds_until_ms);
-        let mut holds_until_ms = last.filter(|_| is_held).map_or(0, |last| last.holds_until_ms);
+        let mut holds_until_ms =
+            if is_held { last.map_or(0, |last| last.holds_until_ms) } else { 0 };
         let began_at = self.now();
         let now = if is_held { UnixMillis(0) } else { began_at };
         loop {

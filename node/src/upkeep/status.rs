@@ -89,7 +89,7 @@ impl UpkeepStatus {
     pub(crate) fn clean_index(&self, group: &GroupId, stay: u32) -> u64 {
         let (mark, group) = (self.clean.lock(), group.to_string());
         let is_same_stay = mark.stays.get(&group).copied().unwrap_or_default() == stay;
-        mark.indexes.get(&group).copied().filter(|_| is_same_stay).unwrap_or_default()
+        if is_same_stay { mark.indexes.get(&group).copied().unwrap_or_default() } else { 0 }
     }
 
     /// Returns the time at which the last finished rewrite began.

@@ -186,9 +186,9 @@ fn validate_event(prefix: &str, found: v1::Event) -> ValidationResult<CheckedEve
     let field = |name: &str| format!("{prefix}{name}");
     let (id, item) = (parse_id(&field("id"), &found.id)?, parse_id(&field("item"), &found.item)?);
     let kind = parse_enum(&field("kind"), &found.kind)?;
-    let sale = validate_sale(prefix, &found)?.filter(|_| kind == EventKind::Purchase);
+    let sale = validate_sale(prefix, &found)?;
     Ok(CheckedEvent {
-        sale,
+        sale: if kind == EventKind::Purchase { sale } else { None },
         id,
         item,
         kind,

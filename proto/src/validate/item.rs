@@ -105,7 +105,7 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
 }
 
 fn validate_min_age(years: u32) -> ValidationResult<u8> {
-    u8::try_from(years).ok().filter(|_| years <= MIN_AGE_MAX).ok_or_else(|| {
+    u8::try_from(years).ok().filter(|age| u32::from(*age) <= MIN_AGE_MAX).ok_or_else(|| {
         let words = format!("min_age is {years}, it must be 0 to {MIN_AGE_MAX}");
         Failure::invalid_field("min_age", words)
     })

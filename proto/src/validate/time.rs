@@ -32,7 +32,10 @@ pub(super) fn parse_time(path: &str, found: Option<&str>) -> ValidationResult<Op
 
 fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let day = || {
-        let day = text.parse::<Date>().ok().filter(|_| text.len() <= LAST_DAY.len())?;
+        if text.len() > LAST_DAY.len() {
+            return None;
+        }
+        let day = text.parse::<Date>().ok()?;
         format!("{day}T00:00Z").parse().ok()
     };
     let spaced_zone = || match text.rsplit_once(' ')? {
@@ -46,9 +49,11 @@ fn parse_timestamp(text: &str) -> Option<Timestamp> {
     };
     (text.parse().ok())
         .or_else(|| {
-            Timestamp::from_second(Timestamp::MAX.as_second())
-                .ok()
-                .filter(|_| text.starts_with(LAST_DAY))
+            if text.starts_with(LAST_DAY) {
+                Timestamp::from_second(Timestamp::MAX.as_second()).ok()
+            } else {
+                None
+            }
         })
         .or_else(day)
         .or_else(spaced_zone)

@@ -73,7 +73,7 @@ impl RawRecord {
         let mut areas = self.subdivisions.into_iter().take(1).chain(code).chain(self.region);
         let state = areas.find_map(|area| area.into_state(&country));
         let within = state.and_then(|state| format!("{country}-{state}").parse().ok());
-        within.or_else(|| country.parse().ok()).filter(|_| country.len() == 2)
+        if country.len() == 2 { within.or_else(|| country.parse().ok()) } else { None }
     }
 }
 

@@ -44,9 +44,11 @@ async fn serve_row_script(request: HeaderMap) -> Response {
     ];
     let accepted = request.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
     let takes_gzip = accepted.is_some_and(|all| all.split(',').any(|own| own.trim() == "gzip"));
-    match PACKED.as_deref().filter(|_| takes_gzip) {
-        Some(packed) => (headers, [(CONTENT_ENCODING, "gzip")], packed).into_response(),
-        None => (headers, ROW_SCRIPT.text).into_response(),
+    match PACKED.as_deref() {
+        Some(packed) if takes_gzip => {
+            (headers, [(CONTENT_ENCODING, "gzip")], packed).into_response()
+        }
+        _ => (headers, ROW_SCRIPT.text).into_response(),
     }
 }
 

@@ -36,7 +36,7 @@ impl SnapshotAudit {
             }
         };
         let describe = |why| format!("position {position} of its ledger: {why}");
-        let new = entry.statement.clone().filter(|_| position > self.own_head.position);
+        let new = if position > self.own_head.position { entry.statement.clone() } else { None };
         if let Some(statement) = &new
             && self.rebuilt.judge(statement).map_err(describe)? != entry
         {

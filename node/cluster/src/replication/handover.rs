@@ -58,8 +58,11 @@ impl RaftGroup {
             waiting.metrics(|now| now.vote > leader_vote && now.vote.committed, "a leader").await;
         let now = self.raft().metrics().borrow_watched().clone();
         let has_lost = now.vote.leader_id.voted_for == own_id && !now.vote.committed;
+        if !has_lost {
+            return;
+        }
         let leader = now.membership_config.membership().get_node(&leader_id);
-        let Some(leader) = leader.filter(|_| has_lost).map(GroupMember::node_id) else { return };
+        let Some(leader) = leader.map(GroupMember::node_id) else { return };
         tracing::info!(group = %self.id(), "giving the lead back");
         let order = TransferLeaderRequest::<TypeConfig>::new(now.vote, leader_id, None);
         let (method, body) =

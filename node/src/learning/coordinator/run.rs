@@ -209,15 +209,12 @@ impl RunCoordinator {
     }
 
     async fn confirm_catalog(&self) -> Result<(), Failure> {
-        match self
-            .learning
-            .groups
-            .get(&GroupId::Catalog(0))
-            .filter(|_| !self.learning.order.leases.is_alone())
+        if let Some(catalog) = self.learning.groups.get(&GroupId::Catalog(0))
+            && !self.learning.order.leases.is_alone()
         {
-            Some(catalog) => Ok(catalog.read_barrier(CALL_TIMEOUT).await.map(drop)?),
-            None => Ok(()),
+            catalog.read_barrier(CALL_TIMEOUT).await?;
         }
+        Ok(())
     }
 
     /// Records the run's progress in the control group. If this fails, the run still goes on.
@@ -251,7 +248,7 @@ impl RunCoordinator {
         // The items reached the floor with the users of all domains.
         let is_whole = self.options.budget.is_some()
             || self.run.domains.len() == self.terms.circle.domains().len();
-        let item_support_min = self.item_support_min.filter(|_| is_whole).unwrap_or_default();
+        let item_support_min = if is_whole { self.item_support_min.unwrap_or_default() } else { 0 };
         let written = self.learning.run_blocking(move |learning| {
             let (search_result, model) = (training.weight_search_result(), training.into_model());
             let blend = Some(weights_to_proto(model.score_weights(), search_result));

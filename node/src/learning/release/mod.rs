@@ -137,12 +137,12 @@ impl ModelSupervisor {
         let since = UnixMillis(active.learned_ms.max(before.learned_ms));
         let groups = learning.compare_models(active, Some(before), TestItems::Since(since)).await?;
         // A person who released a worse model has accepted that much.
-        let card = learning
-            .load_card(active)
-            .await
-            .filter(|_| !active.released_by.is_empty())
-            .unwrap_or_default();
-        let accepted = card.groups.iter().map(|group| group.clear_loss).fold(0.0, f64::max);
+        let card = learning.load_card(active).await.unwrap_or_default();
+        let accepted = if active.released_by.is_empty() {
+            0.0
+        } else {
+            card.groups.iter().map(|group| group.clear_loss).fold(0.0, f64::max)
+        };
         if groups.iter().any(|group| group.clear_loss > accepted + learning.settings.loss_max) {
             // An operator may have changed the model during the comparison.
             learning.order.confirm_view(CALL_TIMEOUT).await?;

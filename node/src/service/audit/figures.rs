@@ -76,10 +76,13 @@ impl ReleasedCells {
         let (sums, mut gaps) = (Vec::from_iter(sums), Vec::new());
         for groups in sums.chunk_by(|(one, _), (next, _)| one.0 == next.0) {
             for (at, measure) in ListMeasure::ALL.into_iter().enumerate() {
+                if measure == ListMeasure::Local {
+                    continue;
+                }
                 let groups = groups.iter().filter_map(|(key, cell)| {
                     Some((key, *cell.values.get(at)?, cell.people.count_people()))
                 });
-                let widest = find_widest_gap(groups).filter(|_| measure != ListMeasure::Local);
+                let widest = find_widest_gap(groups);
                 gaps.extend(widest.map(|gap| {
                     let [(variant, lower_group), (_, higher_group)] = gap.groups.map(Clone::clone);
                     v1::GroupGap {

@@ -70,9 +70,12 @@ impl DecisionReplayer {
     }
 
     pub(super) fn replay(&mut self, logged: LoggedRecord<'_>) {
+        if !logged.is_decision() {
+            return;
+        }
         // Earlier releases decided by rules that were corrected since.
-        let Some(number) = logged.content_number.filter(|_| logged.is_decision()) else {
-            self.skipped += u64::from(logged.is_decision());
+        let Some(number) = logged.content_number else {
+            self.skipped += 1;
             return;
         };
         self.replayed += 1;

@@ -311,15 +311,19 @@ fn group_status(group: &RaftGroup) -> v1::GroupStatus {
     };
     let last = group.raft().data_metrics().borrow_watched().last_log;
     let staleness_ms = group.staleness().and_then(|age| u64::try_from(age.as_millis()).ok());
-    let members = membership.nodes().map(|(id, member)| v1::MemberStatus {
-        leads: metrics.current_leader == Some(*id),
-        last_term: last.filter(|_| *id == metrics.id).map(|last| last.leader_id.term),
-        last_index: last.filter(|_| *id == metrics.id).map(|last| last.index),
-        staleness_ms: staleness_ms.filter(|_| *id == metrics.id),
-        node: member.name.to_string(),
-        domain: Some(member.domain.to_string()),
-        role: if voters.contains(id) { "voter" } else { "learner" }.into(),
-        applied: applied(id),
+    let members = membership.nodes().map(|(id, member)| {
+        let is_own = *id == metrics.id;
+        let last = if is_own { last } else { None };
+        v1::MemberStatus {
+            leads: metrics.current_leader == Some(*id),
+            last_term: last.map(|last| last.leader_id.term),
+            last_index: last.map(|last| last.index),
+            staleness_ms: if is_own { staleness_ms } else { None },
+            node: member.name.to_string(),
+            domain: Some(member.domain.to_string()),
+            role: if voters.contains(id) { "voter" } else { "learner" }.into(),
+            applied: applied(id),
+        }
     });
     v1::GroupStatus {
         group: group.id().to_string(),

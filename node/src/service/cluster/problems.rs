@@ -113,13 +113,11 @@ impl ClusterService {
         });
         let view = self.control.view();
         let is_missing = |domain: &&DomainId| {
-            *domain != self.context.domain() && self.order.leases.left_of(domain).is_zero()
+            *domain != self.context.domain()
+                && self.order.leases.left_of(domain).is_zero()
+                && !self.context.policy.lease_left().is_zero()
         };
-        let missing = view
-            .domains
-            .keys()
-            .filter(is_missing)
-            .filter(|_| !self.context.policy.lease_left().is_zero());
+        let missing = view.domains.keys().filter(is_missing);
         let missing = missing.map(|domain| {
             format!("domain {domain} does not confirm its law, so its places are STRICT here")
         });

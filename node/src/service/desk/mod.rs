@@ -182,7 +182,7 @@ impl UserService {
             unreachable: others.unreachable,
             decisions: export.decisions.len() as u32,
             has_more: export.next_page.is_some() || export.decisions_since.is_some(),
-            consent: export.consent.clone().filter(|_| export.found()),
+            consent: if export.found() { export.consent.clone() } else { None },
             facts: export.facts,
             visitor_slices: BTreeSet::from_iter(visitor_slices).into_iter().collect(),
             missing_nodes: export.missing_nodes,

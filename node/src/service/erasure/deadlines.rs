@@ -18,7 +18,9 @@ impl ErasureService {
         let known_done = self.upkeep.done_indexes.lock().get(shard.group.id()).copied();
         let (mut done, mut open) =
             (erasures.partition_point(|it| Some(it.log_index) <= known_done), erasures.len());
-        while let Some(erasure) = erasures.get(done.midpoint(open)).filter(|_| done < open) {
+        while done < open
+            && let Some(erasure) = erasures.get(done.midpoint(open))
+        {
             if self.are_members_done(shard, erasure).await {
                 done = done.midpoint(open) + 1
             } else {

@@ -118,7 +118,7 @@ impl ErasureService {
             return Ok(LinkedErasures::default());
         }
         let links = self.users.read_merged(user).await?;
-        let named = links.account.filter(|_| !erase.is_move);
+        let named = if erase.is_move { None } else { links.account };
         let (account, mut guests) =
             self.users.find_account(user, named).await?.unwrap_or((user.clone(), links.guests));
         guests.retain(|key| *key != user.key);
@@ -236,7 +236,10 @@ impl ErasureService {
     ) -> Result<(), Failure> {
         let guests = self.users.read_merged(account).await?.guests;
         let is_full = guests.len() >= GUESTS_MAX && !guests.contains(&guest);
-        let Some(oldest) = guests.first().filter(|_| is_full) else { return Ok(()) };
+        if !is_full {
+            return Ok(());
+        }
+        let Some(oldest) = guests.first() else { return Ok(()) };
         self.erase_guest(*oldest, account.key, &UserErasure::default(), asked).await.map(drop)
     }
 }

@@ -367,12 +367,14 @@ impl ErasureService {
             epoch: shard.cipher.oldest_epoch(),
             clean_index: self.upkeep.clean_index(id, self.stays.last_stay(id).number),
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),
-            backed_up_until_ms: self
-                .upkeep
-                .backed_up_until(id, request.log_index, erased, self.context.now())
-                // Only the holders of a group look at its backup.
-                .filter(|_| rows.is_some())
-                .map(|at| at.0),
+            // Only the holders of a group look at its backup.
+            backed_up_until_ms: if rows.is_some() {
+                self.upkeep
+                    .backed_up_until(id, request.log_index, erased, self.context.now())
+                    .map(|at| at.0)
+            } else {
+                None
+            },
         })
     }
 }

@@ -198,7 +198,9 @@ impl ErasureService {
                     let is_old = at.plus_ms(REMEMBERED_MS_MIN) < self.context.now();
                     let is_clean =
                         is_old || self.repeat_erasure(erasure, token, domain).await == Some(false);
-                    erased_at = erased_at.filter(|_| is_clean);
+                    if !is_clean {
+                        erased_at = None;
+                    }
                     (!is_clean).then_some("that domain has lost the erasure, as after a restore")
                 }
                 Ok(_) => Some("that domain's next daily rewrite, and the end of its older backups"),

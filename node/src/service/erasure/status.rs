@@ -152,8 +152,8 @@ pub(super) fn stores_to_proto(
                 Some(erasure.erased_at.plus_ms(i64::from(count(days) + 1) * DAY_MS)),
             ),
         };
-        let at = Some(erasure.erased_at)
-            .filter(|_| done && matches!(store.rule, ErasureRule::Immediate));
+        let is_erased_at_once = done && matches!(store.rule, ErasureRule::Immediate);
+        let at = is_erased_at_once.then_some(erasure.erased_at);
         v1::StoreErasure {
             store: store.name.to_owned(),
             what: store.contents.to_owned(),

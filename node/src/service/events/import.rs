@@ -185,7 +185,10 @@ impl ImportService {
         };
         let known = users.read_known(user)?;
         let lives_here = !known.has_left() && !known.facts.as_ref().is_some_and(is_abroad);
-        let Some(stated) = rows.stated.facts.as_ref().filter(|_| lives_here) else {
+        if !lives_here {
+            return Ok(None);
+        }
+        let Some(stated) = rows.stated.facts.as_ref() else {
             return Ok(None);
         };
         let merged =
@@ -301,7 +304,10 @@ fn report_outcome(
     report: &mut ImportEventsResponse,
 ) {
     let sent = u32::try_from(lines.len()).unwrap_or(u32::MAX);
-    let lines_if_all = |count| lines.iter().copied().filter(move |_| count == sent);
+    let lines_if_all = |count: u32| {
+        let named = if count == sent { lines } else { &[] };
+        named.iter().copied()
+    };
     let (total, _) = stored.total();
     report.linked = stored.linked.0.accepted.saturating_sub(total.undone + total.unmatched);
     (report.counted, report.undone) = (stored.counted.0.accepted, total.undone);

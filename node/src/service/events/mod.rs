@@ -323,8 +323,11 @@ impl EventService {
         let mut stored = self.store_once(pending, decision).await?;
         self.send_instructions_home(caller, &pending.events, decision, &mut stored).await;
         let (outcome, log_index) = stored.total();
-        let revision =
-            self.revisions.mint(pending.shard.group.id(), log_index).filter(|_| log_index > 0);
+        let revision = if log_index > 0 {
+            self.revisions.mint(pending.shard.group.id(), log_index)
+        } else {
+            None
+        };
         let mut response = build_response(&placement, &outcome, revision);
         if stored.has_lost_instructions {
             let error = "blocks and dislikes did not reach the home's store; \

@@ -41,7 +41,10 @@ impl EventService {
                 let is_line = kind == EventKind::Purchase
                     && catalog.find_row(&event.item).is_some()
                     && !lines.contains_key(&event.id);
-                let Some(order) = event.order.as_ref().filter(|_| is_line) else { continue };
+                if !is_line {
+                    continue;
+                }
+                let Some(order) = event.order.as_ref() else { continue };
                 let (order, item) = (trim_number(order.as_str()), event.item.as_str());
                 let repeat = repeats.entry((order, item)).or_default();
                 let hash = self.users.shards.secret.order_line(order, item, *repeat).into();

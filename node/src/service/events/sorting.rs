@@ -38,7 +38,7 @@ impl EventService {
         };
         let mut sorted = SortedEvents::default();
         for mut event in pending.events.iter().cloned() {
-            let line = lines.get(&event.id).filter(|_| Some(event.at) > erased_at);
+            let line = if Some(event.at) > erased_at { lines.get(&event.id) } else { None };
             let before = line.map_or(LineState::New, MarkedLine::state);
             event.is_by_order = event.undo.is_some() && before == LineState::Linked;
             self.describe_purchase(&mut event);
@@ -64,10 +64,11 @@ impl EventService {
                 None => state,
             };
             list.push(event);
-            let moved = line.filter(|_| state > before);
-            sorted
-                .lines
-                .extend(moved.map(|line| MarkedLine { state: state.into(), ..line.clone() }));
+            if let Some(line) = line
+                && state > before
+            {
+                sorted.lines.push(MarkedLine { state: state.into(), ..line.clone() });
+            }
         }
         Ok(sorted)
     }

@@ -97,7 +97,8 @@ impl DecisionFinder {
             .into_iter()
             .map(|(node, record)| decision_to_proto(node, record, &self.users.context.keys.cluster))
             .collect();
-        export.decisions_since = time_to_rfc3339(UnixMillis(since_ms)).filter(|_| since_ms > 0);
+        export.decisions_since =
+            if since_ms > 0 { time_to_rfc3339(UnixMillis(since_ms)) } else { None };
         Ok(())
     }
 

@@ -74,8 +74,11 @@ impl DecisionFinder {
             Some((u32::try_from(bytes.len()).ok().filter(|it| *it > 0)?, sha256_of(&bytes)))
         };
         // A broken file is left as it is, and an audit names it.
-        let new = self.scans.run_scan(read).await?.filter(|_| !expiry.has_expired(file));
+        let new = self.scans.run_scan(read).await?;
         let Some((length, sha256)) = new else { return Ok(()) };
+        if expiry.has_expired(file) {
+            return Ok(());
+        }
         let digest = extend_digest(&heads.digest, &sha256);
         let text = describe_head(file, offset + u64::from(length), &digest);
         let head = LogHead {

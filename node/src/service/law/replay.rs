@@ -152,8 +152,10 @@ impl LawComparison {
         for (_, path) in files.unwrap_or_default().iter().rev() {
             let replay = |logged: LoggedRecord<'_>| {
                 let record = logged.to_record();
-                let Some(input) = record_to_input(&record).filter(|_| record.at_ms >= since.0)
-                else {
+                if record.at_ms < since.0 {
+                    return;
+                }
+                let Some(input) = record_to_input(&record) else {
                     return;
                 };
                 replayed.decisions += 1;

@@ -215,7 +215,7 @@ impl UserService {
     ) -> Result<UnixMillis, Failure> {
         let erased_at = read_last_erasure(guest.user.shard.group.reader(), &guest.user.key)?;
         let wished_at = self.users.read_known(&guest.user)?.erased_at;
-        let merged_at = erased_at.filter(|_| erased_at != wished_at);
+        let merged_at = if erased_at == wished_at { None } else { erased_at };
         Ok(merged_at.map_or(asked_at, |at| at.plus_ms(1).max(asked_at)))
     }
 
@@ -267,7 +267,10 @@ impl UserService {
         attempt
             .adopt_blocks_and_slices(&Handover { slices: Vec::new(), ..handover.clone() })
             .await?;
-        let record = self.read_newest_record(&guest.user).await?.filter(|_| handover.has_history);
+        let record = self.read_newest_record(&guest.user).await?;
+        if !handover.has_history {
+            return Ok(MovedHistory::default());
+        }
         let Some(record) = record else { return Ok(MovedHistory::default()) };
         let law = self.context.resolve_law(&guest.facts.home, &guest.facts.home);
         let decision = decide_with(&law, &guest.facts.to_request_facts(&record.consent));

@@ -87,13 +87,13 @@ impl RecommendService {
         if let Some((id, share)) = experiment {
             let has_profile =
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
-            let draws = match user.at_home.as_ref().filter(|_| has_profile) {
-                Some(user) => {
-                    let first_guest = self.users.read_links(user).await?.first_guest;
-                    first_guest.map_or(person, key_to_draws)
-                }
-                None if has_profile => person,
-                None => chance,
+            let draws = if !has_profile {
+                chance
+            } else if let Some(user) = &user.at_home {
+                let first_guest = self.users.read_links(user).await?.first_guest;
+                first_guest.map_or(person, key_to_draws)
+            } else {
+                person
             };
             let draws = draws.derive_stream(id.into());
             (label.experiment, label.age_band) = (id, age_band.index());

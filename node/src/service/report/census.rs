@@ -79,7 +79,10 @@ impl ListMeter {
         catalog: &CatalogView<'_>,
         rows: &[RowId],
     ) -> Option<MeasuredList> {
-        let pack = decision.packs.first().filter(|_| decision.epsilon_max().is_none())?;
+        if decision.epsilon_max().is_some() {
+            return None;
+        }
+        let pack = decision.packs.first()?;
         let place = name_counted_place(pack, home);
         let items = rows.iter().filter_map(|row| catalog.metadata(*row));
         Some(MeasuredList {

@@ -86,7 +86,7 @@ impl UserAccess {
             return Ok(());
         }
         self.share_age(user, stated).await?;
-        let held = merged.facts.as_ref().filter(|_| known.has_left());
+        let held = if known.has_left() { merged.facts.as_ref() } else { None };
         self.store_facts(user, held.unwrap_or(stated), asked_at).await
     }
 

@@ -156,8 +156,11 @@ fn describe_parameters(operation: Operation) -> Vec<Value> {
     ) || operation.grpc_service().ends_with(".Person");
     let has_place =
         is_for_user || matches!(operation, Operation::RecommendBatch | Operation::ListEdges);
-    let headers = (USER_HEADERS.iter().filter(|_| is_for_user))
-        .chain(PLACE_HEADERS.iter().filter(|_| has_place))
+    let user_headers: &[&str] = if is_for_user { &USER_HEADERS } else { &[] };
+    let place_headers: &[&str] = if has_place { &PLACE_HEADERS } else { &[] };
+    let headers = user_headers
+        .iter()
+        .chain(place_headers)
         .chain(&["Sec-GPC", "X-Request-Timeout-Ms"])
         .map(|name| (*name, "header"));
     let describe = |(name, place): (&str, &str)| {

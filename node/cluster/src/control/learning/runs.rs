@@ -83,7 +83,7 @@ pub(super) fn record_progress(
         options: stored.options,
         started_ms: stored.started_ms,
         changed_ms: at_ms,
-        checkpoint: stored.checkpoint.filter(|_| is_running(&progress)),
+        checkpoint: if is_running(&progress) { stored.checkpoint } else { None },
         asked: stored.asked.max(progress.asked),
         terms: stored.terms,
         coordinator: stored.coordinator,
