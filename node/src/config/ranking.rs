@@ -15,6 +15,7 @@ use std::num::NonZeroU64;
 
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::SlateObjectives;
+use bailiwick_core::report::ListMeasure;
 use bailiwick_core::time::DAY_MS;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -50,16 +51,16 @@ pub struct RawRanking {
     #[schemars(extend("default" = 0.0))]
     pub exploration_share_max: Option<f64>,
     /// An alert fires if the mean diversity of a week's lists is below this, 0 to 1.
-    #[schemars(extend("default" = ValueBounds::default().minima[0]))]
+    #[schemars(extend("default" = ValueBounds::default().diversity_min))]
     pub alert_diversity_min: Option<f64>,
     /// The same for their novelty, in bits.
-    #[schemars(extend("default" = ValueBounds::default().minima[1]))]
+    #[schemars(extend("default" = ValueBounds::default().novelty_min))]
     pub alert_novelty_min: Option<f64>,
     /// The same for the share of attention that small creators get.
-    #[schemars(extend("default" = ValueBounds::default().minima[2]))]
+    #[schemars(extend("default" = ValueBounds::default().small_creators_min))]
     pub alert_small_creators_min: Option<f64>,
     /// The same for the share of attention that items from the user's country get.
-    #[schemars(extend("default" = ValueBounds::default().minima[3]))]
+    #[schemars(extend("default" = ValueBounds::default().local_min))]
     pub alert_local_min: Option<f64>,
     /// The same for the share of the catalog that was shown.
     #[schemars(extend("default" = ValueBounds::default().coverage_min))]
@@ -70,32 +71,65 @@ pub struct RawRanking {
 }
 
 /// The figures of public value below which an alert fires.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct ValueBounds {
-    /// Diversity, novelty, small creators and local items.
-    pub minima: [f64; 4],
+    /// The mean diversity of lists.
+    pub diversity_min: f64,
+    /// The mean novelty of lists, in bits.
+    pub novelty_min: f64,
+    /// The share of attention for small creators.
+    pub small_creators_min: f64,
+    /// The share of attention for items from the user's country.
+    pub local_min: f64,
     /// The share of the catalog that was shown.
     pub coverage_min: f64,
     /// One group's mean as a share of another's.
     pub group_ratio_min: f64,
 }
 
+/// Nodes compare their settings by a hash of this text, so it must be the same in each release.
+impl std::fmt::Debug for ValueBounds {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ValueBounds")
+            .field("minima", &ListMeasure::ALL.map(|measure| self.minimum_of(measure)))
+            .field("coverage_min", &self.coverage_min)
+            .field("group_ratio_min", &self.group_ratio_min)
+            .finish()
+    }
+}
+
 impl Default for ValueBounds {
     /// Not every catalog names creators and origins. The ratio is that of the four-fifths rule.
     fn default() -> Self {
-        Self { minima: [0.05, 2.0, 0.0, 0.0], coverage_min: 0.001, group_ratio_min: 0.8 }
+        Self {
+            diversity_min: 0.05,
+            novelty_min: 2.0,
+            small_creators_min: 0.0,
+            local_min: 0.0,
+            coverage_min: 0.001,
+            group_ratio_min: 0.8,
+        }
     }
 }
 
 impl ValueBounds {
+    /// Returns the bound for the mean of a measure.
+    pub(crate) fn minimum_of(&self, measure: ListMeasure) -> f64 {
+        match measure {
+            ListMeasure::Diversity => self.diversity_min,
+            ListMeasure::Novelty => self.novelty_min,
+            ListMeasure::SmallCreators => self.small_creators_min,
+            ListMeasure::Local => self.local_min,
+        }
+    }
+
     fn from_raw(errors: &mut ErrorCollector, raw: &RawRanking) -> Self {
         let mut bounds = Self::default();
-        let [diversity, novelty, small_creators, local] = &mut bounds.minima;
         for (name, value, most, bound) in [
-            ("diversity", raw.alert_diversity_min, 1.0, diversity),
-            ("novelty", raw.alert_novelty_min, 64.0, novelty),
-            ("small_creators", raw.alert_small_creators_min, 1.0, small_creators),
-            ("local", raw.alert_local_min, 1.0, local),
+            ("diversity", raw.alert_diversity_min, 1.0, &mut bounds.diversity_min),
+            ("novelty", raw.alert_novelty_min, 64.0, &mut bounds.novelty_min),
+            ("small_creators", raw.alert_small_creators_min, 1.0, &mut bounds.small_creators_min),
+            ("local", raw.alert_local_min, 1.0, &mut bounds.local_min),
             ("coverage", raw.alert_coverage_min, 1.0, &mut bounds.coverage_min),
             ("group_ratio", raw.alert_group_ratio_min, 1.0, &mut bounds.group_ratio_min),
         ] {

@@ -42,6 +42,26 @@ pub enum ScanOrder {
     NowByThisClock,
 }
 
+/// The work of one scan.
+#[derive(Debug, Clone, Copy)]
+enum ScanMode {
+    /// Converts the rows of earlier releases, and deletes nothing.
+    ConvertOnly,
+    /// Also deletes the data that are due at this time.
+    DeleteDueAt(UnixMillis),
+}
+
+impl ScanMode {
+    /// Returns the time from which the limits count back. A stored command has only limits and no mode, so a
+    /// conversion gets limits that precede all data.
+    fn reference_time(self) -> UnixMillis {
+        match self {
+            Self::ConvertOnly => UnixMillis(0),
+            Self::DeleteDueAt(time) => time,
+        }
+    }
+}
+
 impl Upkeep {
     /// Scans the groups that this node leads. Returns the number of deleted events.
     ///
@@ -86,19 +106,19 @@ impl Upkeep {
     ) -> Result<u64, Failure> {
         self.mend_links(shard, order).await?;
         let (mut after, mut expired, mut unreadable) = (None, 0, 0);
-        // A group's first scan only converts. By the time 0, nothing else is due.
+        // A group's first scan only converts.
         let last = read_last_scan(shard.group.reader())?;
         let is_held =
             order == ScanOrder::IfDue && last.is_none_or(|last| self.now().0 < last.holds_until_ms);
         let mut holds_until_ms =
             if is_held { last.map_or(0, |last| last.holds_until_ms) } else { 0 };
         let began_at = self.now();
-        let now = if is_held { UnixMillis(0) } else { began_at };
+        let mode = if is_held { ScanMode::ConvertOnly } else { ScanMode::DeleteDueAt(began_at) };
         loop {
             let began = Instant::now();
             let scanned = shard.clone();
             let mut step =
-                self.run_blocking(move |upkeep| upkeep.scan_users(&scanned, after, now)).await?;
+                self.run_blocking(move |upkeep| upkeep.scan_users(&scanned, after, mode)).await?;
             if order == ScanOrder::IfDue {
                 sleep(began.elapsed() * REST_FACTOR).await;
             }
@@ -133,10 +153,12 @@ impl Upkeep {
         }
         self.status().unreadable_users.lock().insert(shard.group.id().clone(), unreadable);
         let context = &self.parts.context;
+        let due_at = mode.reference_time();
+        let trace_days = i64::from(count_trace_days(&context.policy, due_at));
         let limits = Expire {
-            traces_before_ms: now.0 - i64::from(count_trace_days(&context.policy, now)) * DAY_MS,
-            heads_before_ms: now.0,
-            counters_before_ms: RetentionRules::new(self, now).fallback.events_before_ms,
+            traces_before_ms: due_at.0 - trace_days * DAY_MS,
+            heads_before_ms: due_at.0,
+            counters_before_ms: RetentionRules::new(self, due_at).fallback.events_before_ms,
             ..Expire::default()
         };
         context.require_policy_lease()?;
@@ -163,11 +185,11 @@ impl Upkeep {
         &self,
         shard: &UserShard,
         after: Option<UserKey>,
-        now: UnixMillis,
+        mode: ScanMode,
     ) -> Result<ScanStep, Failure> {
         // Without a lease, a place may have longer times by now. So it is checked on both sides.
         self.parts.context.require_policy_lease()?;
-        let (mut rules, mut due) = (RetentionRules::new(self, now), Vec::new());
+        let (mut rules, mut due) = (RetentionRules::new(self, mode.reference_time()), Vec::new());
         let mut scan = UserScan::new(shard.group.reader(), &shard.cipher, after);
         let can_renew = shard.group.reader().log_version() >= LogVersion::NEW_KEYS;
         let mut renewals = Vec::new();

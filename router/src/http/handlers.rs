@@ -61,10 +61,15 @@ impl RouterState {
     }
 }
 
+/// Returns whether the events wait in one node's buffer. The answer then names the store `buffer@<domain>`.
+fn is_buffered(answer: &v1::RecordEventsResponse) -> bool {
+    answer.stored.starts_with("buffer@")
+}
+
 /// Answers 202 for events that are buffered until their Raft group is available.
 fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
     let mut response = to_json_response(answer)?;
-    if answer.stored.starts_with("buffer@") {
+    if is_buffered(answer) {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
     Ok(response)

@@ -52,9 +52,10 @@ impl ReleasedCells {
     fn measure_values(&self, items: usize, bounds: &ValueBounds) -> Vec<v1::PublicValue> {
         let all = self.sum_lists(|_, _| ()).remove(&()).unwrap_or_default();
         let coverage = (all.items.count_items() / items.max(1) as f64).min(1.0);
-        let means = ListMeasure::ALL.iter().zip(all.values).zip(bounds.minima);
-        let means = means
-            .filter_map(|((measure, all), bound)| Some((measure.as_str(), all.mean()?, bound)));
+        let means = ListMeasure::ALL.iter().zip(all.values);
+        let means = means.filter_map(|(measure, all)| {
+            Some((measure.as_str(), all.mean()?, bounds.minimum_of(*measure)))
+        });
         let coverage = (coverage > 0.0).then_some(("coverage", coverage, bounds.coverage_min));
         let to_proto = |(measure, value, bound): (&str, f64, f64)| v1::PublicValue {
             measure: measure.to_owned(),

@@ -16,24 +16,25 @@ impl ErasureService {
         erasures.sort_by_key(|erasure| erasure.log_index);
         // Members finish erasures in the order of the log, so a bisection finds the first open one.
         let known_done = self.upkeep.done_indexes.lock().get(shard.group.id()).copied();
-        let (mut done, mut open) =
-            (erasures.partition_point(|it| Some(it.log_index) <= known_done), erasures.len());
-        while done < open
-            && let Some(erasure) = erasures.get(done.midpoint(open))
-        {
+        let mut done_below = erasures.partition_point(|it| Some(it.log_index) <= known_done);
+        let mut open_from = erasures.len();
+        while done_below < open_from {
+            let middle = done_below.midpoint(open_from);
+            let Some(erasure) = erasures.get(middle) else { break };
             if self.are_members_done(shard, erasure).await {
-                done = done.midpoint(open) + 1
+                done_below = middle + 1;
             } else {
-                open = done.midpoint(open)
+                open_from = middle;
             }
         }
         // A member that is away for an hour must not reopen them.
-        let last_done = done.checked_sub(1).and_then(|last| erasures.get(last));
+        let last_done = done_below.checked_sub(1).and_then(|last| erasures.get(last));
         let done_index = last_done.map(|it| it.log_index).max(known_done);
         self.upkeep
             .done_indexes
             .lock()
             .extend(done_index.map(|index| (shard.group.id().clone(), index)));
-        erasures.len() - done + erasures.iter().take(done).filter(|it| it.waits_abroad(now)).count()
+        let waiting = erasures.iter().take(done_below).filter(|it| it.waits_abroad(now)).count();
+        erasures.len() - open_from + waiting
     }
 }
