@@ -37,6 +37,8 @@ pub struct HistoryEntries {
     pub failures: BTreeMap<String, u64>,
     /// The answers that the packs or the user's choices do not allow.
     pub violations: Vec<String>,
+    /// The same in a simulation, each with the name of the promise that it breaks.
+    pub broken_promises: Vec<(&'static str, String)>,
 }
 
 impl WriteHistory {

@@ -102,6 +102,25 @@ pub enum ReadError {
 }
 
 impl ReadError {
+    /// Returns whether the message advises a flag of `bailiwick import`.
+    pub fn has_flag_advice(&self) -> bool {
+        match self {
+            Self::UnknownSheet { .. }
+            | Self::MissingColumn { .. }
+            | Self::UnknownColumn { .. }
+            | Self::AmbiguousPerson { .. }
+            | Self::EventsAsItems { .. }
+            | Self::AmbiguousDates { .. }
+            | Self::UnknownScale { .. } => true,
+            Self::Open(_)
+            | Self::TemporaryCopy(_)
+            | Self::Damaged { .. }
+            | Self::TooLarge { .. }
+            | Self::UnsupportedFormat(_)
+            | Self::NoRows => false,
+        }
+    }
+
     pub(crate) fn damaged(line: u64, problem: impl std::fmt::Display) -> Self {
         Self::Damaged { line, problem: problem.to_string() }
     }

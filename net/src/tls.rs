@@ -19,9 +19,10 @@ use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 
 use self::rustls_verifier::RustlsVerifier;
+pub use self::rustls_verifier::is_expired_certificate;
 use crate::certificates::identity::{
     ExpectedPeer, IdentityError, IdentityMismatch, ProcessIdentity,
 };
@@ -90,6 +91,8 @@ pub enum PeerRefusal {
         domain: DomainId,
         /// The library's message.
         reason: String,
+        /// True if a certificate of the chain is past its end.
+        is_expired: bool,
     },
     /// The domain has revoked the certificate, or the key that signed it.
     #[error("the certificate of {0} is revoked")]
@@ -269,6 +272,10 @@ impl PeerVerifier {
         chained.map_err(|error| PeerRefusal::Chain {
             domain: domain.clone(),
             reason: error.to_string(),
+            is_expired: matches!(
+                error,
+                rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { .. })
+            ),
         })?;
         if self.is_revoked(&identity, [certificate].into_iter().chain(intermediates)) {
             return Err(PeerRefusal::Revoked(Box::new(identity)));

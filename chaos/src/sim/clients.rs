@@ -159,8 +159,8 @@ impl SimWorkload {
             .add_line(format_args!("{user}@{domain} {method} {path}: {}", answer.summarize()));
         // All users ask for their own data. Whatever goes wrong is temporary, so no refusal may be final.
         if answer.status == StatusCode::FORBIDDEN {
-            let words = format!("{NO_REFUSAL}: {user} {method} {path}: {}", answer.summarize());
-            self.ledger.lock_entries().violations.push(words);
+            let words = format!("{user} {method} {path}: {}", answer.summarize());
+            self.ledger.lock_entries().broken_promises.push((NO_REFUSAL, words));
         }
         Some(answer)
     }
@@ -256,13 +256,13 @@ impl SimWorkload {
         match answer.parse_body::<v1::RecommendResponse>() {
             Some(slate) => {
                 entries.answers += 1;
-                entries.violations.extend(
-                    policy_respected::check(at, &slate).map(|found| format!("lawful: {found}")),
-                );
+                entries
+                    .broken_promises
+                    .extend(policy_respected::check(at, &slate).map(|found| ("lawful", found)));
                 let filtered = filters::check(&slate, 5, &[&exclude]);
-                entries.violations.extend(filtered.map(|found| format!("filters hold: {found}")));
+                entries.broken_promises.extend(filtered.map(|found| ("filters hold", found)));
                 let floors = floors::check(&slate, is_local);
-                entries.violations.extend(floors.map(|found| format!("floors hold: {found}")));
+                entries.broken_promises.extend(floors.map(|found| ("floors hold", found)));
                 drop(entries);
                 let variant = slate.decision.map(|decision| decision.variant);
                 self.trace.add_line(format_args!("  {} items by {variant:?}", slate.items.len()));
@@ -359,7 +359,7 @@ impl SimWorkload {
             let mut entries = self.ledger.lock_entries();
             entries.answers += 1;
             let stale = consent_is_fresh::check(choice, &slate);
-            entries.violations.extend(stale.map(|found| format!("consent is fresh: {found}")));
+            entries.broken_promises.extend(stale.map(|found| ("consent is fresh", found)));
         }
     }
 

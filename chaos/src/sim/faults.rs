@@ -362,7 +362,13 @@ impl SimCluster {
     ) -> Result<(), SimError> {
         let Some(node) = self.nodes.get_mut(name) else { return Ok(()) };
         let started = node.start().await;
-        started.map_err(|error| SimError::Component(format!("{name} does not start: {error}")))?;
+        started.map_err(|error| {
+            let words = format!("{name} does not start: {error}");
+            match error {
+                SimError::DamagedDisk(_) => SimError::DamagedDisk(words),
+                _ => SimError::Component(words),
+            }
+        })?;
         self.trace.add_line(format_args!("  {name} starts, life {}", node.start_count()));
         observer.watch_node(node, node.tasks());
         Ok(())

@@ -32,6 +32,12 @@ pub enum SimError {
     /// A part of the cluster could not be created.
     #[error("{0}")]
     Component(String),
+    /// A node's previous run still holds its data directory.
+    #[error("{0}")]
+    DataDirInUse(String),
+    /// A node has found damage in its log or its store.
+    #[error("{0}")]
+    DamagedDisk(String),
 }
 
 impl SimError {

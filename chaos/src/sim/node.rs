@@ -9,10 +9,13 @@ use std::time::Duration;
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::{NodeName, UnixMillis};
 use bailiwick_node::environment::{Environment, LogDriver};
-use bailiwick_node::start::NodeCore;
-use bailiwick_raft::store::blocking::BlockingExecutor;
+use bailiwick_node::start::{NodeCore, StartError};
+use bailiwick_raft::store::StoreError;
+use bailiwick_raft::store::blocking::{BlockingExecutor, GroupOpenError};
+use bailiwick_raft::store::data_dir::DataDirError;
 use bailiwick_raft::store::log_reserve::LogReserve;
 use bailiwick_raft::types::LogVersion;
+use bailiwick_raft::wal::LogError;
 use bailiwick_testkit::disk::SimDisk;
 use bailiwick_testnode::NodePlan;
 use parking_lot::Mutex;
@@ -231,7 +234,7 @@ impl SimNode {
                 }
                 // The previous run is still releasing its folder. It does so in tasks, and in threads of sled, which
                 // run in real time.
-                Err(error) if tries < RETRIES && error.to_string().contains("in use") => {
+                Err(SimError::DataDirInUse(_)) if tries < RETRIES => {
                     tries += 1;
                     std::thread::sleep(REAL_RETRY);
                     sleep(RETRY).await;
@@ -261,7 +264,7 @@ impl SimNode {
         let certificate = self.plan.issue_certificate().certified_at(self.certified_at);
         let network = self.links.node_network();
         let started = self.plan.start(network, certificate, self.build_environment(), tasks);
-        let core = started.await.map_err(SimError::from_error)?;
+        let core = started.await.map_err(|error| classify_start_error(&*error))?;
         self.serve_routers(&core, tasks);
         Ok(core)
     }
@@ -342,6 +345,20 @@ impl SimNode {
             tasks.shutdown(SHUTDOWN_TIMEOUT).await;
         }
         self.links.node_network().crash(self.plan.config.listen_peers);
+    }
+}
+
+fn classify_start_error(error: &(dyn std::error::Error + Send + Sync + 'static)) -> SimError {
+    match error.downcast_ref::<StartError>() {
+        Some(StartError::DataDir(DataDirError::InUse { .. })) => {
+            SimError::DataDirInUse(error.to_string())
+        }
+        Some(
+            StartError::Log(LogError::Corrupt { .. })
+            | StartError::Store(StoreError::Damaged { .. })
+            | StartError::Group(GroupOpenError::Store(StoreError::Damaged { .. })),
+        ) => SimError::DamagedDisk(error.to_string()),
+        _ => SimError::from_error(error),
     }
 }
 

@@ -22,7 +22,7 @@ use super::staff::SimStaff;
 use super::{SimError, entropy};
 use crate::sim::checks::recovers;
 use crate::sim::clients::{
-    CONSENT_CHANGER, CONSENTING_USERS, INTEREST_USERS, NO_REFUSAL, REWRITTEN_ITEMS, SimWorkload,
+    CONSENT_CHANGER, CONSENTING_USERS, INTEREST_USERS, REWRITTEN_ITEMS, SimWorkload,
 };
 use crate::sim::cluster::{ROUTERS, SimCluster};
 
@@ -284,17 +284,12 @@ async fn check_promises(
     let histories = workload.histories.to_map();
     let wrong = linearizable::check(&histories);
     found.extend(wrong.into_iter().map(|words| ("histories are linearizable", words)));
-    found.extend(entries.violations.iter().map(|words| text_to_violation(words)));
+    for (promise, words) in &entries.broken_promises {
+        found.push((*promise, format!("{promise}: {words}")));
+    }
     let operations =
         entries.operation_count() + histories.values().map(|h| h.len() as u64).sum::<u64>();
     CheckResult { found, operations, heal, figures: Vec::new() }
-}
-
-/// Returns the promise whose name begins the text of a violation.
-fn text_to_violation(words: &str) -> PromiseViolation {
-    let names = ["lawful", "consent is fresh", "filters hold", "floors hold", NO_REFUSAL];
-    let name = names.into_iter().find(|name| words.starts_with(name)).unwrap_or("lawful");
-    (name, words.to_owned())
 }
 
 /// Reads every register a last time, items at every router. Returns those that can't be read.

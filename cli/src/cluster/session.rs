@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeName;
 use bailiwick_net::grpc::{ChannelFactory, status_to_failure};
-use bailiwick_net::tls::PeerVerifier;
+use bailiwick_net::tls::{PeerVerifier, is_expired_certificate};
 use bailiwick_net::{ExpectedPeer, ProcessIdentity, ProcessRole, TlsCredentials};
 use bailiwick_proto::address::HostAddress;
 use bailiwick_proto::edge::operation::Action;
@@ -54,6 +54,16 @@ fn node_error(address: &HostAddress) -> impl FnOnce(tonic::Status) -> OperationE
     move |status| OperationError::Node {
         address: address.to_string(),
         failure: status_to_failure(status),
+    }
+}
+
+fn survey_error(address: &HostAddress, status: tonic::Status) -> OperationError {
+    if !is_expired_certificate(&status) {
+        return node_error(address)(status);
+    }
+    OperationError::ExpiredCertificate {
+        address: address.to_string(),
+        cause: status_to_failure(status).message,
     }
 }
 
@@ -112,7 +122,7 @@ impl OperatorSession {
             .connect(&address, self.any_node())?
             .get_report(with_timeout(ReportRequest {}))
             .await;
-        let mut report = answer.map_err(node_error(&address))?.into_inner();
+        let mut report = answer.map_err(|status| survey_error(&address, status))?.into_inner();
         Ok(ClusterSurvey {
             source: address,
             status: report.status.take().unwrap_or_default(),
@@ -141,11 +151,12 @@ impl OperatorSession {
         }
         let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
         let survey = choose_survey(asked).await.map_err(|last| {
-            let mend = if last.to_string().contains("certificate expired") {
+            let mend = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
                 "follow `All certificates have ended` in the runbook"
             } else {
                 "check that one runs, or name it with --node"
             };
+            let last = last.map(|error| error.to_string()).unwrap_or_default();
             OperationError::refused(format!(
                 "no node of {} answers ({last}): {mend}",
                 self.domain()

@@ -10,7 +10,9 @@ use super::OperatorSession;
 use super::survey::ClusterSurvey;
 use crate::setup::{OperationError, print_line};
 
-const START_FAILURE: &str = "it can't start";
+/// The reasons why nodes can't start, by domain and node.
+type StartFailures = BTreeMap<(String, String), String>;
+
 /// A router renews its lease each second.
 const ROUTER_SILENCE_S_MAX: u64 = 5;
 
@@ -82,15 +84,19 @@ fn describe_holders(group: &v1::GroupStatus) -> String {
 }
 
 /// Returns the faults, each with its mend.
-fn list_faults(status: &v1::ClusterStatus) -> Vec<String> {
+fn list_faults(status: &v1::ClusterStatus, start_failures: &StartFailures) -> Vec<String> {
     let mut faults = status.placement_violations.clone();
-    for node in status.domains.iter().flat_map(|domain| &domain.nodes) {
+    let nodes = status
+        .domains
+        .iter()
+        .flat_map(|domain| domain.nodes.iter().map(move |node| (&domain.domain, node)));
+    for (domain, node) in nodes {
         let name = &node.node;
         if node.reachable {
             faults.extend(
                 node.pending.iter().chain(&node.warnings).map(|text| format!("{name}: {text}")),
             );
-        } else if let Some(why) = node.pending.iter().find(|why| why.starts_with(START_FAILURE)) {
+        } else if let Some(why) = start_failures.get(&(domain.clone(), name.clone())) {
             faults.push(format!("{name}: {why}"));
         } else {
             faults.push(format!(
@@ -184,7 +190,7 @@ fn describe_cluster(status: &v1::ClusterStatus, faults: &[String]) -> Vec<String
 
 impl OperatorSession {
     /// A node that can't start is silent to its peers, but may answer its operator.
-    async fn add_start_failures(&self, survey: &mut ClusterSurvey) {
+    async fn add_start_failures(&self, survey: &mut ClusterSurvey) -> StartFailures {
         let known = Vec::from_iter(self.own_nodes(survey).cloned());
         let own = survey.status.domains.iter_mut().filter(|own| own.domain == self.domain());
         let silent = own
@@ -192,17 +198,17 @@ impl OperatorSession {
             .filter(|node| !node.ready && node.key_epoch.is_none());
         let asked = silent.map(|node| async {
             let known = known.iter().find(|known| known.name == node.node)?;
-            node.pending =
-                vec![format!("{START_FAILURE}: {}", self.fetch_start_failure(known).await?)];
-            Some(())
+            let why = format!("it can't start: {}", self.fetch_start_failure(known).await?);
+            node.pending = vec![why.clone()];
+            Some(((self.domain().to_owned(), node.node.clone()), why))
         });
-        futures::future::join_all(asked).await;
+        futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
     pub(super) async fn show_status(&self, is_json: bool) -> Result<(), OperationError> {
         let mut survey = self.fetch_report().await?;
-        self.add_start_failures(&mut survey).await;
-        let mut faults = list_faults(&survey.status);
+        let start_failures = self.add_start_failures(&mut survey).await;
+        let mut faults = list_faults(&survey.status, &start_failures);
         if survey.status.domains.is_empty() {
             faults.push(format!(
                 "{} has not joined a cluster yet: wait, check that the UDP ports (7000) of all nodes are open, or read its log",
@@ -241,7 +247,8 @@ mod tests {
             "groups": [{"group": "users-eu-0", "members": [voter("a"), voter("b"), voter("c")]}],
         }))
         .unwrap();
-        let text = describe_cluster(&status, &list_faults(&status)).join("\n");
+        let text =
+            describe_cluster(&status, &list_faults(&status, &StartFailures::new())).join("\n");
         for words in [
             "1 of 3 nodes",
             "certificate 3 days left",

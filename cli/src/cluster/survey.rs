@@ -59,10 +59,10 @@ impl ClusterSurvey {
 /// Returns the fullest answer, or the last error if there is no answer.
 ///
 /// The first answer is often the poorest: a node that has not met a peer yet does not wait for it.
-pub(super) async fn choose_survey<E: ToString>(
+pub(super) async fn choose_survey<E>(
     mut answers: impl Stream<Item = Result<ClusterSurvey, E>> + Unpin,
-) -> Result<ClusterSurvey, String> {
-    let (mut best, mut deadline) = (Err(String::new()), None);
+) -> Result<ClusterSurvey, Option<E>> {
+    let (mut best, mut deadline) = (Err(None), None);
     loop {
         let answer = match deadline {
             Some(deadline) => timeout_at(deadline, answers.next()).await.ok().flatten(),
@@ -70,7 +70,7 @@ pub(super) async fn choose_survey<E: ToString>(
         };
         best = match (answer, best) {
             (None, best) => return best,
-            (Some(Err(error)), best) => best.map_err(|_| error.to_string()),
+            (Some(Err(error)), best) => best.map_err(|_| Some(error)),
             (Some(Ok(new)), Ok(known))
                 if ClusterSurvey::rate_fullness(&known) >= new.rate_fullness() =>
             {

@@ -32,6 +32,9 @@ pub(crate) enum OperationError {
     /// A node has refused, or did not answer.
     #[error("{address}: {}", failure.message)]
     Node { address: String, failure: Failure },
+    /// A node that was asked for its report has shown an expired certificate.
+    #[error("{address}: {cause}")]
+    ExpiredCertificate { address: String, cause: String },
     /// The arguments don't fit the folder or the cluster.
     #[error("{0}")]
     Refused(String),

@@ -115,8 +115,11 @@ pub enum DataError {
 
 /// The reader's advice can name flags that `dev` does not have.
 fn explain_flags(error: &bailiwick_import::ReadError) -> &'static str {
-    let has_flags = error.to_string().contains(" --");
-    if has_flags { " (start `dev --data none`, then use `bailiwick import events`)" } else { "" }
+    if error.has_flag_advice() {
+        " (start `dev --data none`, then use `bailiwick import events`)"
+    } else {
+        ""
+    }
 }
 
 impl DataError {

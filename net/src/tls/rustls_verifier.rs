@@ -32,6 +32,24 @@ impl fmt::Display for DisplayAsDebug {
 
 impl std::error::Error for DisplayAsDebug {}
 
+/// Returns whether a connection has failed because the peer's certificate has expired.
+pub fn is_expired_certificate(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |cause| (*cause).source()).any(|cause| {
+        matches!(find_refusal(cause), Some(PeerRefusal::Chain { is_expired: true, .. }))
+    })
+}
+
+/// Returns the refusal within a handshake's error. `source` leads to none of these layers.
+fn find_refusal<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a PeerRefusal> {
+    let inner = error.downcast_ref::<std::io::Error>()?.get_ref()?;
+    match inner.downcast_ref::<rustls::Error>()? {
+        rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) => {
+            reason.downcast_ref::<DisplayAsDebug>().map(|wrapper| &wrapper.0)
+        }
+        _ => None,
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct RustlsVerifier {
     pub(super) peer_verifier: Arc<PeerVerifier>,

@@ -94,7 +94,7 @@ impl FaultInjector {
             node.disk().flip_random_bit(seed);
         }
         match self.start_node(cluster, &name).await {
-            Err(SimError::Component(words)) if words.contains("damaged") => {
+            Err(SimError::DamagedDisk(words)) => {
                 cluster.trace.add_line(format_args!("  {words}"));
                 self.wiped = true;
                 self.cut_power(cluster, &name, DataLoss::Everything).await?;
