@@ -1,6 +1,6 @@
 //! The router: takes gRPC, gRPC-Web and HTTP+JSON on one port, and forwards each request to a node that may answer.
 //!
-//! The head of a request names the user ([`bailiwick_auth`]), the location and the timeout. The router also
+//! The headers of a request name the user ([`bailiwick_auth`]), the location and the timeout. The router also
 //! holds the packs, on a lease. From both it decides the *upper bound*: the most that the packs could grant, whatever
 //! the user consented to. The upper bound determines which domains may answer ([`bailiwick_core::routing`]). The node
 //! makes the final decision. A request that belongs to another domain's router is redirected before its body is read.
@@ -123,7 +123,7 @@ impl Router {
             unread_bytes: Arc::clone(&state.unread_bytes),
             clients: state.clients.clone(),
             fairness: Arc::default(),
-            head_timeout: limits.header_timeout,
+            header_timeout: limits.header_timeout,
             idle_timeout: limits.idle_timeout,
             write_timeout: limits.write_timeout,
             open_connections: state.metrics.connections.clone(),

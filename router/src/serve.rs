@@ -105,9 +105,9 @@ pub(crate) struct ListenerConfig {
     pub(crate) unread_bytes: Arc<PeerLimit>,
     pub(crate) clients: ClientAddresses,
     pub(crate) fairness: Arc<ClientFairness>,
-    /// The time for the head of a connection's first request.
-    pub(crate) head_timeout: Duration,
-    /// The time between two requests of an HTTP/1.1 connection, including the head of the second.
+    /// The time for the headers of a connection's first request.
+    pub(crate) header_timeout: Duration,
+    /// The time between two requests of an HTTP/1.1 connection, including the headers of the second.
     pub(crate) idle_timeout: Duration,
     pub(crate) write_timeout: Duration,
     pub(crate) open_connections: Gauge,
@@ -197,7 +197,7 @@ async fn handle_connection(
         None => serve_connection(tcp, peer, routes, settings, watcher).await,
         Some(config) => {
             let handshake = TlsAcceptor::from(Arc::clone(config)).accept(tcp);
-            if let Ok(Ok(tls)) = timeout(settings.head_timeout, handshake).await {
+            if let Ok(Ok(tls)) = timeout(settings.header_timeout, handshake).await {
                 serve_connection(tls, peer, routes, settings, watcher).await;
             }
         }
@@ -212,7 +212,8 @@ async fn serve_connection(
     watcher: Watcher,
 ) {
     let asked = Arc::new(AtomicBool::new(false));
-    let io = TokioIo::new(FirstRequestTimeout::new(io, Arc::clone(&asked), settings.head_timeout));
+    let io =
+        TokioIo::new(FirstRequestTimeout::new(io, Arc::clone(&asked), settings.header_timeout));
     let limit = Arc::clone(&settings.unread_bytes);
     let unread = UnreadAnswers::new(limit, peer.ip(), settings.write_timeout);
     let answers = Arc::clone(&unread);
@@ -254,8 +255,8 @@ async fn serve_connection(
 
 fn configure_http(settings: &ListenerConfig) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // Hyper's timer for a head also runs while a connection rests. `FirstRequestTimeout` bounds the first head.
-    let rest = settings.idle_timeout.max(settings.head_timeout);
+    // Hyper's timer for headers also runs while a connection rests. `FirstRequestTimeout` bounds the first headers.
+    let rest = settings.idle_timeout.max(settings.header_timeout);
     builder.http1().timer(TokioTimer::new()).header_read_timeout(rest);
     builder
         .http2()
@@ -266,8 +267,8 @@ fn configure_http(settings: &ListenerConfig) -> auto::Builder<TokioExecutor> {
     builder
 }
 
-/// A connection that times out unless the head of its first request arrives in time. Hyper has a timeout for HTTP/1.1
-/// heads, but none for detecting the HTTP version. Its timeout is also as long as a connection may rest.
+/// A connection that times out unless the headers of its first request arrive in time. Hyper has a timeout for HTTP/1.1
+/// headers, but none for detecting the HTTP version. Its timeout is also as long as a connection may rest.
 struct FirstRequestTimeout<T> {
     io: T,
     asked: Arc<AtomicBool>,

@@ -147,8 +147,8 @@ impl RouterState {
         })
     }
 
-    /// Admits a request by its head alone, before its body is read. The request takes no permit yet, since its client
-    /// may be slow to send the body.
+    /// Admits a request by its headers alone, before its body is read. The request takes no permit yet, since its
+    /// client may be slow to send the body.
     pub(crate) async fn admit_request(
         &self,
         operation: Operation,
@@ -161,7 +161,7 @@ impl RouterState {
         {
             self.ask_for_key(bearer).await?;
         }
-        let admitted = self.admit_head(operation, head)?;
+        let admitted = self.admit_by_headers(operation, head)?;
         if let Some((key, _)) = &admitted.server_key {
             let deadline = admitted.started_at + QUOTA_WAIT_MAX.min(admitted.patience);
             self.key_quotas.wait_for_turn(key, 1, deadline).await?;
@@ -180,7 +180,11 @@ impl RouterState {
         Err(Failure::unavailable("no node of this domain tells the server keys; try again"))
     }
 
-    fn admit_head(&self, operation: Operation, head: &Parts) -> Result<AdmittedRequest, Rejection> {
+    fn admit_by_headers(
+        &self,
+        operation: Operation,
+        head: &Parts,
+    ) -> Result<AdmittedRequest, Rejection> {
         let (headers, peer) = (&head.headers, peer_ip(&head.extensions));
         let standing = head.extensions.get().copied().unwrap_or_default();
         if !self.has_room(operation, standing) {
@@ -441,7 +445,7 @@ fn choose_purpose(
     }
 }
 
-/// Returns the facts of the request's head, with the choices that grant the most.
+/// Returns the facts of the request's headers, with the choices that grant the most.
 fn best_case_facts(admitted: &AdmittedRequest, verified: &VerifiedToken) -> RequestFacts {
     let asking = RequestFacts {
         age_band: verified.age_band,

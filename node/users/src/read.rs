@@ -231,7 +231,7 @@ pub fn read_known_user(
         known.choices.left_at = find_departure(&row);
     }
     if let Some(rows) = UserRows::open(reader, cipher, user)? {
-        (known.has_rows, known.role) = (true, rows.head.role);
+        (known.has_rows, known.role) = (true, rows.record.role);
         (known.choices, known.facts) = (rows.read_consent()?, rows.read_facts()?);
     }
     Ok(Pinned::new(cipher.home().clone(), known))
@@ -293,9 +293,9 @@ pub fn read_user(
             .into(),
         slices: slices.domains.into_iter().map(DomainId::new).collect::<Result<_, _>>()?,
         new_home: slices.new_home.map(DomainId::new).transpose()?,
-        role: rows.head.role,
+        role: rows.record.role,
         blocked_items: rows.read_blocked_items()?,
-        profile: rows.head.profile.try_into()?,
+        profile: rows.record.profile.try_into()?,
     };
     Ok(Some(Pinned::new(cipher.home().clone(), found)))
 }
@@ -309,7 +309,7 @@ pub fn touch_rows(reader: &RowReader, user: Option<&UserKey>) {
     // INVARIANT: the tombstone is read before the key, as the builder of commands needs it.
     let [_, key_row, ..] =
         [Kind::Tombstone, Kind::Key, Kind::Interests, Kind::Slices, Kind::Merged].map(get);
-    if key_row.is_ok_and(|row| row.is_some_and(|row| has_no_head(&row))) {
+    if key_row.is_ok_and(|row| row.is_some_and(|row| has_no_record(&row))) {
         let _ = [Kind::Consent, Kind::Facts, Kind::Profile].map(get);
     }
     let _ = scan_all(reader, &Kind::Blocks.user_row_key(user));
@@ -326,7 +326,7 @@ pub fn read_sealed_rows(
 ) -> Result<Option<Vec<Bytes>>, UserReadError> {
     let get = |kind: UsersRowKind| reader.get(&kind.user_row_key(user));
     let mut rows = Vec::from_iter(get(UsersRowKind::Key)?);
-    if rows.iter().any(|row| has_no_head(row)) {
+    if rows.iter().any(|row| has_no_record(row)) {
         return Ok(None);
     }
     rows.extend(get(UsersRowKind::Interests)?.into_iter().chain(get(UsersRowKind::Slices)?));
@@ -335,7 +335,7 @@ pub fn read_sealed_rows(
     Ok(Some(rows))
 }
 
-fn has_no_head(key_row: &[u8]) -> bool {
+fn has_no_record(key_row: &[u8]) -> bool {
     decode_row(key_row).is_ok_and(|row: KeyRow| row.head.is_none())
 }
 

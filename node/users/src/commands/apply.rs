@@ -63,7 +63,7 @@ pub(crate) fn apply_command(
         _ => None,
     };
     let only_wishes = restored_until.is_some();
-    let has_heads = at.log_version >= LogVersion::EXPIRY;
+    let has_records = at.log_version >= LogVersion::EXPIRY;
     let has_audits = at.log_version >= LogVersion::RIGHTS;
     let has_order = at.log_version >= LogVersion::DOMAIN_ORDER;
     let outcome = match &command.change {
@@ -77,9 +77,11 @@ pub(crate) fn apply_command(
         Some(Change::Aggregate(change)) => anonymous_events::apply(&mut batch, change, now),
         Some(Change::Erase(change)) => erase::apply(&mut batch, change, now),
         Some(Change::Erased(change)) => erase::record_slice_erasure(&mut batch, change, now),
-        Some(Change::Expire(change)) if has_heads => expire::apply(&mut batch, change, now),
+        Some(Change::Expire(change)) if has_records => expire::apply(&mut batch, change, now),
         Some(Change::DeskCase(change)) if has_audits => cases::record_case(&mut batch, change),
-        Some(Change::LogHead(head)) if has_audits => log_heads::extend_head(&mut batch, head),
+        Some(Change::LogHead(chain_head)) if has_audits => {
+            log_heads::extend_head(&mut batch, chain_head)
+        }
         Some(Change::Census(change)) if has_audits => {
             tallies::add_to_census(&mut batch, &change.cells)
         }
@@ -109,7 +111,7 @@ pub(crate) fn apply_command(
     }
     match (outcome, &command.change) {
         (Err(ApplyError::Refused(refusal)), Some(Change::Person(change)))
-            if has_heads && refusal.code == UsersRefusal::Erased =>
+            if has_records && refusal.code == UsersRefusal::Erased =>
         {
             note_refused_key(&mut batch, &parse_user_key(&change.row_key)?)?;
             Ok((batch.into_writes(), Err(refusal)))
@@ -274,7 +276,7 @@ fn put_consent(
     }
     if after.left_at.is_some() && before.left_at.is_none() {
         event_rows::uncount_events(batch, writer, usize::MAX)?;
-        writer.head.iter_mut().for_each(|head| head.counted_days.clear());
+        writer.record.iter_mut().for_each(|record| record.counted_days.clear());
     }
     let is_back = before.left_at.is_some() && after.left_at.is_none();
     if is_back && batch.log_version() >= LogVersion::PERSONS {

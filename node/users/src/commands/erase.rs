@@ -82,7 +82,7 @@ pub(crate) fn apply(
         row.deadline_days = change.deadline_days;
         opened = match skip_damaged(opened)? {
             Some(whole) => Ok(whole),
-            None => skip_damaged(UserWriter::open_without_head(batch, &user)),
+            None => skip_damaged(UserWriter::open_without_record(batch, &user)),
         };
     }
     let opened = opened?;
@@ -143,7 +143,7 @@ fn describe_user(
         return Ok(());
     }
     row.role = writer.role().into();
-    row.created_ms = writer.head.as_ref().map_or(0, |head| head.created_ms);
+    row.created_ms = writer.record.as_ref().map_or(0, |record| record.created_ms);
     let merged = batch.get_sealed::<MergedRow>(&writer.key, &writer.row_key(UsersRowKind::Merged));
     row.name = skip_damaged(merged)?.flatten().and_then(|merged| merged.name);
     // The history of a merged guest lives on, so the next model does not lack it.

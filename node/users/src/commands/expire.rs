@@ -18,8 +18,8 @@ use crate::rows::bucket::key_to_bound;
 use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
 use crate::rows::counters::day_of;
-use crate::rows::head::RetentionLimits;
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
+use crate::rows::record::RetentionLimits;
 use crate::rows::schema::{FORMAT, UsersRowKind, is_row_expired};
 use crate::{AnswerMeaning, UserAnswer as _};
 
@@ -90,7 +90,7 @@ fn expire_user(
     progress: &mut ExpiryProgress,
 ) -> Result<(), ApplyError> {
     let Some(mut writer) = UserWriter::open(batch, user)? else { return Ok(()) };
-    let Some(head) = writer.head.as_ref().filter(|head| !head.has_event_rows) else {
+    let Some(record) = writer.record.as_ref().filter(|record| !record.has_event_rows) else {
         progress.read_events += writer.convert(batch, now)?;
         return writer.finish(batch).map(|()| progress.outcome.is_unfinished = true);
     };
@@ -99,7 +99,7 @@ fn expire_user(
     let keeps_only_wishes = batch.log_version() >= LogVersion::PERSONS && !is_reset;
     // The user may have come back since the scan.
     let is_unused =
-        is_reset || head.is_unused(limits) || keeps_only_wishes && head.has_outlived_facts();
+        is_reset || record.is_unused(limits) || keeps_only_wishes && record.has_outlived_facts();
     let takes_all = is_unused || is_planted(Mutant::ExpireEarly);
     let before_ms = if takes_all { i64::MAX } else { limits.events_before_ms };
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
@@ -110,20 +110,20 @@ fn expire_user(
     }
     if is_finished && is_unused {
         batch.delete(writer.row_key(UsersRowKind::Interests));
-        if let Some(head) = &mut writer.head {
-            (head.profile, head.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
+        if let Some(record) = &mut writer.record {
+            (record.profile, record.used_ms) = (ProfileRow::default(), is_reset.then_some(now.0));
         }
-        if let Some(head) = writer.head.as_mut()
+        if let Some(record) = writer.record.as_mut()
             && keeps_only_wishes
         {
-            (head.consent, head.facts) = head.list_wishes();
+            (record.consent, record.facts) = record.list_wishes();
             batch.delete(UsersRowKind::Merged.user_row_key(user));
         }
     }
-    if let Some(head) = writer.head.as_mut().filter(|head| head.has_expired_items(limits)) {
-        head.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        head.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
-        head.expire_older_items(limits.unused_before_ms);
+    if let Some(record) = writer.record.as_mut().filter(|record| record.has_expired_items(limits)) {
+        record.profile.explicit.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        record.profile.behaviour.retain(|entry| entry.at_ms >= limits.unused_before_ms);
+        record.expire_older_items(limits.unused_before_ms);
     }
     writer.finish(batch).map(|()| progress.outcome.is_unfinished |= !is_finished)
 }
@@ -136,13 +136,13 @@ fn expire_events(
     progress: &mut ExpiryProgress,
 ) -> Result<bool, ApplyError> {
     let is_due = |oldest_ms: Option<i64>| oldest_ms.is_some_and(|oldest_ms| oldest_ms < before_ms);
-    let Some(head) = writer.head.as_ref().filter(|head| is_due(head.oldest_ms)) else {
+    let Some(record) = writer.record.as_ref().filter(|record| is_due(record.oldest_ms)) else {
         return Ok(true);
     };
-    let mut oldest_ms = head.expired_oldest_ms;
+    let mut oldest_ms = record.expired_oldest_ms;
     let rows = writer.list_buckets(
         batch,
-        head.expired_upto.map_or(0, |bound| bound + 1),
+        record.expired_upto.map_or(0, |bound| bound + 1),
         READ_BUCKETS_MAX,
     );
     for row in &rows {
@@ -162,12 +162,12 @@ fn expire_events(
         .get(READ_BUCKETS_MAX - 1)
         .map(|row| key_to_bound(&row.key))
         .filter(|bound| *bound < u64::MAX);
-    let Some(head) = &mut writer.head else { return Ok(true) };
-    (head.expired_upto, head.expired_oldest_ms) = (upto, upto.and(oldest_ms));
+    let Some(record) = &mut writer.record else { return Ok(true) };
+    (record.expired_upto, record.expired_oldest_ms) = (upto, upto.and(oldest_ms));
     if upto.is_none() {
-        head.oldest_ms = oldest_ms;
+        record.oldest_ms = oldest_ms;
     }
-    Ok(!is_due(head.oldest_ms))
+    Ok(!is_due(record.oldest_ms))
 }
 
 /// Returns whether the user has a refusal, a switch or a block, or has moved away. What can't be read counts as one.
@@ -178,7 +178,7 @@ fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &E
             || state.toggle != PersonalizationToggle::Unset
             || has_links && state.left_at.is_some()
     };
-    let consent = writer.head.as_ref().and_then(|head| head.consent.as_ref());
+    let consent = writer.record.as_ref().and_then(|record| record.consent.as_ref());
     let consent = if has_links && due.is_covered { None } else { consent };
     let blocks = batch.stored_rows(&writer.row_key(UsersRowKind::Blocks));
     let mut blocks = blocks

@@ -55,8 +55,9 @@ fn renew_key(
         former_key: &batch.cipher.unwrap_data_key(user, former)?,
         key: &batch.cipher.unwrap_data_key(user, wrapped)?,
     };
-    let head = row.head.map(|head| keys.seal_again(batch, &at, &head)).transpose()?;
-    batch.put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head })?;
+    let record = row.head.map(|record| keys.seal_again(batch, &at, &record)).transpose()?;
+    batch
+        .put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head: record })?;
     let mut sealed_rows = 1;
     for kind in UsersRowKind::ALL.into_iter().filter(|kind| kind.is_sealed_for_user()) {
         for row in batch.stored_rows(&kind.user_row_key(user)) {

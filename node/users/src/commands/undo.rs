@@ -56,7 +56,7 @@ impl<'a> UndoableEvents<'a> {
         blocks: &mut BlockedItemsBuilder<'_>,
     ) -> Result<Vec<UserEvent>, ApplyError> {
         let UndoRequest { undo, target } = request;
-        writer.head.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
+        writer.record.as_ref().ok_or_else(CommandRefusal::unknown_change)?;
         let is_stored = target.event.as_ref().map(|id| writer.has_event(batch, id)).transpose()?;
         if is_stored == Some(false) && !undo.is_by_order {
             return Ok(Vec::new());
@@ -85,10 +85,10 @@ impl<'a> UndoableEvents<'a> {
             writer.replace_event(batch, UserEvent { id, at, undo: target, ..undo.clone() })?;
         }
         let left = Vec::from_iter(events.iter().filter(|event| event.item == undo.item).cloned());
-        if let Some(head) = writer.head.as_mut()
+        if let Some(record) = writer.record.as_mut()
             && !left.iter().any(UserEvent::is_positive)
         {
-            head.counted_days.remove(undo.item.as_str());
+            record.counted_days.remove(undo.item.as_str());
         }
         Self::rebuild_item(batch, request, oldest, &left, profile, blocks).map(|()| undone)
     }

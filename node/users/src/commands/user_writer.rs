@@ -1,6 +1,6 @@
 //! One user's rows while a command changes them.
 //!
-//! From log version 10 on, changes gather in the head and in buckets, and [`UserWriter::finish`] writes them. Before
+//! From log version 10 on, changes gather in the record and in buckets, and [`UserWriter::finish`] writes them. Before
 //! that version each value has a row of its own, and is written at once.
 
 use std::collections::BTreeMap;
@@ -23,8 +23,8 @@ use crate::rows::command_batch::CommandBatch;
 use crate::rows::consent::ConsentState;
 use crate::rows::counters::{CountedUser, count_user, counter_key, day_of, uncount_user};
 use crate::rows::event::{UserEvent, event_row_key, hash_event_id};
-use crate::rows::head::UserHead;
 use crate::rows::outcome::ApplyError;
+use crate::rows::record::StoredUserRecord;
 use crate::rows::row_cipher::RowCipher;
 use crate::rows::schema::{FORMAT, UsersRowKind};
 use crate::rows::tombstone::{find_departure, tombstone_key};
@@ -47,9 +47,9 @@ pub(super) struct UserWriter {
     pub(super) key: DataKey,
     wrapped_key: WrappedKey,
     /// `None` before log version 10.
-    pub(super) head: Option<UserHead>,
-    /// The head as it is stored.
-    stored_head: Option<UserHead>,
+    pub(super) record: Option<StoredUserRecord>,
+    /// The record as it is stored.
+    stored_record: Option<StoredUserRecord>,
     buckets: BTreeMap<u64, OpenBucket>,
     origin: ChangeOrigin,
 }
@@ -63,20 +63,20 @@ impl UserWriter {
         let Some(row) = batch.get(&UsersRowKind::Key.user_row_key(user)) else {
             return Ok(None);
         };
-        let (wrapped_key, key, head) = batch.cipher.open_key_row(user, &row, true)?;
+        let (wrapped_key, key, record) = batch.cipher.open_key_row(user, &row, true)?;
         Ok(Some(Self {
             user: *user,
             key,
             wrapped_key,
-            stored_head: head.clone(),
-            head,
+            stored_record: record.clone(),
+            record,
             buckets: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         }))
     }
 
-    /// Opens a user whose head is damaged. The key still opens the other rows.
-    pub(super) fn open_without_head(
+    /// Opens a user whose record is damaged. The key still opens the other rows.
+    pub(super) fn open_without_record(
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Self, ApplyError> {
@@ -87,8 +87,8 @@ impl UserWriter {
             user: *user,
             key,
             wrapped_key,
-            head: None,
-            stored_head: None,
+            record: None,
+            stored_record: None,
             buckets: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         })
@@ -111,12 +111,12 @@ impl UserWriter {
         };
         writer.origin = origin;
         // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
-        let was_imported = |head: &UserHead| {
-            head.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
-                && head.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
+        let was_imported = |record: &StoredUserRecord| {
+            record.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
+                && record.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
         };
         let is_imported =
-            origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
+            origin == ChangeOrigin::Import || writer.record.as_ref().is_some_and(was_imported);
         let has_roles = batch.log_version() >= LogVersion::PERSONS;
         if is_imported && has_roles && writer.role() == UserRole::Open {
             writer.put_role(UserRole::Account);
@@ -130,22 +130,24 @@ impl UserWriter {
         ProposedKey { wrapped_key, key }: ProposedKey,
         now: UnixMillis,
     ) -> Result<Self, ApplyError> {
-        let mut head = (batch.log_version() >= LogVersion::EXPIRY).then(UserHead::default);
-        if let Some(head) = head.as_mut()
+        let mut record =
+            (batch.log_version() >= LogVersion::EXPIRY).then(StoredUserRecord::default);
+        if let Some(record) = record.as_mut()
             && batch.log_version() >= LogVersion::PERSONS
         {
             // New rows don't bring back a user who has moved away.
             let tombstone: Option<TombstoneRow> = batch.get_plain(&tombstone_key(user))?;
             let left_at = tombstone.as_ref().and_then(find_departure);
-            head.consent = left_at.map(|_| ConsentState { left_at, ..Default::default() }.to_row());
-            head.created_ms = now.0;
+            record.consent =
+                left_at.map(|_| ConsentState { left_at, ..Default::default() }.to_row());
+            record.created_ms = now.0;
         }
         let new = Self {
             user: *user,
             key,
             wrapped_key,
-            head,
-            stored_head: None,
+            record,
+            stored_record: None,
             buckets: BTreeMap::new(),
             origin: ChangeOrigin::Request,
         };
@@ -157,22 +159,27 @@ impl UserWriter {
         kind.user_row_key(&self.user)
     }
 
-    /// Moves the rows of earlier log versions into the head, and the first events into buckets. Returns the number of
+    /// Moves the rows of earlier log versions into the record, and the first events into buckets. Returns the number of
     /// rows that it has read.
     pub(super) fn convert(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
         now: UnixMillis,
     ) -> Result<usize, ApplyError> {
-        if self.head.is_none() {
+        if self.record.is_none() {
             let (consent, facts) = (self.read_consent(batch)?, self.read_facts(batch)?);
             let profile = self.read_profile(batch)?.unwrap_or_default();
-            let mut head =
-                UserHead { consent, facts, profile, has_event_rows: true, ..UserHead::default() };
-            let chosen_ms = head.consent.as_ref().map(|row| row.changed_ms);
-            head.used_ms =
-                head.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
-            self.head = Some(head);
+            let mut record = StoredUserRecord {
+                consent,
+                facts,
+                profile,
+                has_event_rows: true,
+                ..StoredUserRecord::default()
+            };
+            let chosen_ms = record.consent.as_ref().map(|row| row.changed_ms);
+            record.used_ms =
+                record.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
+            self.record = Some(record);
             for kind in [UsersRowKind::Consent, UsersRowKind::Facts, UsersRowKind::Profile] {
                 batch.delete(self.row_key(kind));
             }
@@ -182,32 +189,32 @@ impl UserWriter {
 
     /// Returns whether some events may have rows of their own.
     pub(super) fn has_event_rows(&self) -> bool {
-        self.head.as_ref().is_none_or(|head| head.has_event_rows)
+        self.record.as_ref().is_none_or(|record| record.has_event_rows)
     }
 
     /// Notes that the user did something at that time.
     pub(super) fn note_use(&mut self, at: UnixMillis) {
-        if let Some(head) = self.head.as_mut()
+        if let Some(record) = self.record.as_mut()
             && self.origin != ChangeOrigin::Link
         {
-            head.used_ms = head.used_ms.max(Some(at.0));
+            record.used_ms = record.used_ms.max(Some(at.0));
         }
     }
 
     pub(super) fn role(&self) -> UserRole {
-        self.head.as_ref().map_or(UserRole::Open, |head| head.role)
+        self.record.as_ref().map_or(UserRole::Open, |record| record.role)
     }
 
     pub(super) fn put_role(&mut self, role: UserRole) {
-        self.head.iter_mut().for_each(|head| head.role = role);
+        self.record.iter_mut().for_each(|record| record.role = role);
     }
 
     pub(super) fn read_consent(
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<ConsentRow>, ApplyError> {
-        match &self.head {
-            Some(head) => Ok(head.consent.clone()),
+        match &self.record {
+            Some(record) => Ok(record.consent.clone()),
             None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Consent)),
         }
     }
@@ -217,8 +224,8 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         row: ConsentRow,
     ) -> Result<(), ApplyError> {
-        match &mut self.head {
-            Some(head) => head.consent = Some(row),
+        match &mut self.record {
+            Some(record) => record.consent = Some(row),
             None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Consent), &row)?,
         }
         Ok(())
@@ -228,8 +235,8 @@ impl UserWriter {
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<DecisionFacts>, ApplyError> {
-        match &self.head {
-            Some(head) => Ok(head.facts.clone()),
+        match &self.record {
+            Some(record) => Ok(record.facts.clone()),
             None => Ok(batch
                 .get_sealed(&self.key, &self.row_key(UsersRowKind::Facts))?
                 .and_then(|row: FactsRow| row.facts)),
@@ -241,8 +248,8 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         facts: Option<DecisionFacts>,
     ) -> Result<(), ApplyError> {
-        match &mut self.head {
-            Some(head) => head.facts = facts,
+        match &mut self.record {
+            Some(record) => record.facts = facts,
             None => batch.put_sealed(
                 &self.key,
                 self.row_key(UsersRowKind::Facts),
@@ -256,8 +263,8 @@ impl UserWriter {
         &self,
         batch: &CommandBatch<'_, '_>,
     ) -> Result<Option<ProfileRow>, ApplyError> {
-        match &self.head {
-            Some(head) => Ok(Some(head.profile.clone())),
+        match &self.record {
+            Some(record) => Ok(Some(record.profile.clone())),
             None => batch.get_sealed(&self.key, &self.row_key(UsersRowKind::Profile)),
         }
     }
@@ -267,8 +274,8 @@ impl UserWriter {
         batch: &mut CommandBatch<'_, '_>,
         row: ProfileRow,
     ) -> Result<(), ApplyError> {
-        match &mut self.head {
-            Some(head) => head.profile = row,
+        match &mut self.record {
+            Some(record) => record.profile = row,
             None => batch.put_sealed(&self.key, self.row_key(UsersRowKind::Profile), &row)?,
         }
         Ok(())
@@ -281,7 +288,7 @@ impl UserWriter {
         from: u64,
         limit: usize,
     ) -> Vec<KeyValue> {
-        if self.stored_head.as_ref().is_none_or(|head| head.oldest_ms.is_none()) {
+        if self.stored_record.as_ref().is_none_or(|record| record.oldest_ms.is_none()) {
             return Vec::new();
         }
         batch.stored_range(
@@ -346,7 +353,7 @@ impl UserWriter {
         if self.has_event_rows() && batch.contains_key(&event_row_key(&self.user, &self.key, id)) {
             return Ok(true);
         }
-        Ok(self.head.is_some()
+        Ok(self.record.is_some()
             && self.find_bucket(batch, id)?.events.iter().any(|event| event.id == *id))
     }
 
@@ -362,15 +369,16 @@ impl UserWriter {
         };
         let is_counted = counted_at.is_some() && event.is_positive() && !is_counted_by_row(self);
         let counted_at = if is_counted { counted_at } else { None };
-        let Some(head) = &mut self.head else {
+        let Some(record) = &mut self.record else {
             return event_rows::put_event(batch, self, event, counted_at);
         };
         if let Some(day) = counted_at.and_then(day_of) {
-            head.counted_days.entry(event.item.to_string()).or_insert(day);
+            record.counted_days.entry(event.item.to_string()).or_insert(day);
         }
-        head.oldest_ms = head.oldest_ms.into_iter().chain([event.at.0]).min();
-        if head.expired_upto.is_some() {
-            head.expired_oldest_ms = head.expired_oldest_ms.into_iter().chain([event.at.0]).min();
+        record.oldest_ms = record.oldest_ms.into_iter().chain([event.at.0]).min();
+        if record.expired_upto.is_some() {
+            record.expired_oldest_ms =
+                record.expired_oldest_ms.into_iter().chain([event.at.0]).min();
         }
         let bucket = self.find_bucket(batch, &event.id)?;
         bucket.events.push(event.clone());
@@ -391,9 +399,9 @@ impl UserWriter {
         Ok(())
     }
 
-    /// Writes the head and the buckets that have changed, and makes the counters follow the head.
+    /// Writes the record and the buckets that have changed, and makes the counters follow the record.
     pub(super) fn finish(mut self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
-        let Some(mut head) = self.head.take() else { return Ok(()) };
+        let Some(mut record) = self.record.take() else { return Ok(()) };
         for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
             batch.delete(bucket_key(&self.user, *bound));
             for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {
@@ -402,30 +410,30 @@ impl UserWriter {
                 }
             }
         }
-        head.drop_unlisted_counts();
+        record.drop_unlisted_counts();
         if batch.log_version() >= LogVersion::PERSONS {
             let events = self.buckets.values().flat_map(|bucket| &bucket.events);
             let events = events.map(|event| (event.item.as_str(), event.at.0));
-            head.date_each_older_item(self.stored_head.as_ref(), events);
+            record.date_each_older_item(self.stored_record.as_ref(), events);
         } else {
-            head.date_older_items(self.stored_head.as_ref());
+            record.date_older_items(self.stored_record.as_ref());
         }
-        if Some(&head) == self.stored_head.as_ref() {
+        if Some(&record) == self.stored_record.as_ref() {
             return Ok(());
         }
-        self.update_counters(batch, &head.counted_days)?;
+        self.update_counters(batch, &record.counted_days)?;
         let at = self.row_key(UsersRowKind::Key);
-        let head = Some(batch.seal(&self.key, &at, &head.to_row())?);
-        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head })
+        let record = Some(batch.seal(&self.key, &at, &record.to_row())?);
+        batch.put_plain(at, &KeyRow { format: FORMAT, key: Some(self.wrapped_key), head: record })
     }
 
-    /// Changes the counters from those of the stored head to `after`.
+    /// Changes the counters from those of the stored record to `after`.
     pub(super) fn update_counters(
         &self,
         batch: &mut CommandBatch<'_, '_>,
         after: &BTreeMap<String, u32>,
     ) -> Result<(), ApplyError> {
-        let before = self.stored_head.as_ref().map(|head| &head.counted_days);
+        let before = self.stored_record.as_ref().map(|record| &record.counted_days);
         for (item, day) in
             before.into_iter().flatten().filter(|(item, day)| after.get(*item) != Some(day))
         {
@@ -462,5 +470,5 @@ pub(crate) fn withdraw_counts(
     writer.update_counters(batch, &BTreeMap::new())?;
     let of_rows = event_rows::uncount_events(batch, &writer, usize::MAX)?.into_iter();
     let of_rows = of_rows.filter_map(|(event, day)| Some((event.item.to_string(), day?)));
-    Ok(writer.head.into_iter().flat_map(|head| head.counted_days).chain(of_rows).collect())
+    Ok(writer.record.into_iter().flat_map(|record| record.counted_days).chain(of_rows).collect())
 }

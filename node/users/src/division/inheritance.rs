@@ -62,7 +62,8 @@ impl MovedUser {
         parent: &RowCipher,
     ) -> Result<(), ApplyError> {
         let at = UsersRowKind::Key.user_row_key(&self.user);
-        let Some(KeyRow { format, key: Some(wrapped), head }) = batch.get_plain(&at)? else {
+        let Some(KeyRow { format, key: Some(wrapped), head: record }) = batch.get_plain(&at)?
+        else {
             return Ok(());
         };
         let key = &parent.unwrap_data_key(&self.user, &wrapped)?;
@@ -72,9 +73,10 @@ impl MovedUser {
                 skip_damaged(resealer.rewrite_row(batch, &row.key, &row.value))?;
             }
         }
-        let head = head.map(|head| resealer.seal_again(batch, &at, &head).unwrap_or(head));
+        let record =
+            record.map(|record| resealer.seal_again(batch, &at, &record).unwrap_or(record));
         let wrapped = parent.rewrap_key(batch.cipher, &wrapped, |it| it.key_context(&self.user))?;
-        batch.put_plain(at, &KeyRow { format, key: Some(wrapped), head })
+        batch.put_plain(at, &KeyRow { format, key: Some(wrapped), head: record })
     }
 
     fn restore_counts(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {

@@ -244,7 +244,7 @@ fn move_row(batch: &mut CommandBatch<'_, '_>, row: KeyValue, heir: Option<&mut I
     }
 }
 
-/// A user with a damaged head moves too, and can still be erased.
+/// A user with a damaged record moves too, and can still be erased.
 fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUser, ApplyError> {
     let kinds = UsersRowKind::ALL.into_iter().filter(|kind| kind.is_erasable());
     let rows = kinds.flat_map(|kind| batch.stored_rows(&kind.user_row_key(&user))).collect();

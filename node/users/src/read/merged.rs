@@ -27,7 +27,7 @@ pub fn read_merged_users(
     cipher: &RowCipher,
     user: &UserKey,
 ) -> Result<MergedUsers, UserReadError> {
-    // Most users have no link, and their head need not be opened.
+    // Most users have no link, and their record need not be opened.
     if reader.get(&UsersRowKind::Merged.user_row_key(user))?.is_none() {
         return Ok(MergedUsers::default());
     }

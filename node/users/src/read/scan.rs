@@ -1,4 +1,4 @@
-//! The scan of a group's heads. It feeds lists, training and expiry.
+//! The scan of a group's records. It feeds lists, training and expiry.
 
 use std::collections::VecDeque;
 
@@ -92,7 +92,7 @@ impl ScannedUser<'_> {
     /// Returns whether an expiry has something to delete or to convert.
     #[must_use]
     pub fn is_due(&self, limits: RetentionLimits) -> bool {
-        self.rows.head.is_due(limits)
+        self.rows.record.is_due(limits)
     }
 
     /// Draws a new data key for the user, if the present one is of an earlier epoch.
@@ -117,7 +117,7 @@ impl ScannedUser<'_> {
     /// Returns whether the user is a guest whose rows are past their time.
     #[must_use]
     pub fn is_unused_guest(&self, limits: RetentionLimits) -> bool {
-        self.rows.head.role == UserRole::Guest && self.rows.head.is_unused(limits)
+        self.rows.record.role == UserRole::Guest && self.rows.record.is_unused(limits)
     }
 
     /// Reads all events, and counts what an expiry by `limits` would delete, and one by `spared` would not.
@@ -129,12 +129,12 @@ impl ScannedUser<'_> {
         limits: RetentionLimits,
         spared: RetentionLimits,
     ) -> Result<DueData, UserReadError> {
-        let head = &self.rows.head;
-        let chosen_ms = match &head.consent {
-            Some(row) if head.has_event_rows => Some(row.changed_ms),
+        let record = &self.rows.record;
+        let chosen_ms = match &record.consent {
+            Some(row) if record.has_event_rows => Some(row.changed_ms),
             _ => None,
         };
-        let (mut used_ms, mut all) = (head.used_ms.or(chosen_ms), 0);
+        let (mut used_ms, mut all) = (record.used_ms.or(chosen_ms), 0);
         let (mut older, mut older_spared) = (0, 0);
         EventReader::from_rows(self.rows).visit_all(|event| {
             (used_ms, all) = (used_ms.max(Some(event.at.0)), all + 1);

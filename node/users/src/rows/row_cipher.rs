@@ -7,7 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_proto::store::{HeadRow, KeyRow, SealedRow, WrappedKey};
 
-use super::head::UserHead;
+use super::record::StoredUserRecord;
 use super::schema::{FORMAT, UsersRowKind, VersionedRow};
 use crate::crypto::{DataKey, KeyRing, SealContext, SealError, UserKey};
 
@@ -164,22 +164,23 @@ impl RowCipher {
         row.key.ok_or(SealError::Malformed { what: KeyRow::WHAT })
     }
 
-    /// Opens a user's key row. Rows from before log version 10 have no head.
+    /// Opens a user's key row. Rows from before log version 10 have no record.
     pub(crate) fn open_key_row(
         &self,
         user: &UserKey,
         row: &[u8],
         has_counts: bool,
-    ) -> Result<(WrappedKey, DataKey, Option<UserHead>), SealError> {
-        let KeyRow { key, head, .. } = decode_row(row)?;
+    ) -> Result<(WrappedKey, DataKey, Option<StoredUserRecord>), SealError> {
+        let KeyRow { key, head: record, .. } = decode_row(row)?;
         let wrapped = key.ok_or(SealError::Malformed { what: KeyRow::WHAT })?;
         let key = self.unwrap_data_key(user, &wrapped)?;
         let open = |sealed| {
             let row = decode_row(&key.open_row(&self.key_context(user), &sealed)?)?;
-            UserHead::from_row(row, has_counts).ok_or(SealError::Malformed { what: HeadRow::WHAT })
+            StoredUserRecord::from_row(row, has_counts)
+                .ok_or(SealError::Malformed { what: HeadRow::WHAT })
         };
-        let head = head.map(open).transpose()?;
-        Ok((wrapped, key, head))
+        let record = record.map(open).transpose()?;
+        Ok((wrapped, key, record))
     }
 
     /// Opens the sealed value of the row with the key `at`.

@@ -26,12 +26,12 @@ const ORDER_MARK_DAYS_MIN: i64 = 7;
 ///
 /// `*` marks values that are sealed under the user's data key. An id is a hash keyed with that data key.
 ///
-/// From log version 10 on, the head holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events. A
-/// user's next command converts the earlier rows, or the scan does.
+/// From log version 10 on, the record holds `Consent`, `Facts`, `Profile` and `ItemUser`, and buckets hold the events.
+/// A user's next command converts the earlier rows, or the scan does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum UsersRowKind {
-    /// user -> `KeyRow`: the wrapped data key, and the head*.
+    /// user -> `KeyRow`: the wrapped data key, and the record*.
     Key = b'k',
     /// user -> `ConsentRow`*
     Consent = b'c',

@@ -1,4 +1,4 @@
-//! The head of a user: consent, facts and profile in one sealed value, beside the wrapped key.
+//! The record of a user: consent, facts and profile in one sealed value, beside the wrapped key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,9 +28,9 @@ pub struct RetentionLimits {
     pub unused_before_ms: i64,
 }
 
-/// An opened head. [`HeadRow`] describes its fields.
+/// An opened record. [`HeadRow`] describes its fields.
 #[derive(Clone, PartialEq, Default)]
-pub(crate) struct UserHead {
+pub(crate) struct StoredUserRecord {
     pub(crate) consent: Option<ConsentRow>,
     pub(crate) facts: Option<DecisionFacts>,
     pub(crate) profile: ProfileRow,
@@ -49,7 +49,7 @@ pub(crate) struct UserHead {
     pub(crate) created_ms: i64,
 }
 
-impl UserHead {
+impl StoredUserRecord {
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Interaction> {
         self.profile.explicit.iter().chain(&self.profile.behaviour)
     }
@@ -103,7 +103,7 @@ impl UserHead {
         self.profile.older = kept.map(|(item, _)| item.to_owned()).collect();
     }
 
-    /// Gives each older item its day, by the head `before` or by one of the command's `events`.
+    /// Gives each older item its day, by the record `before` or by one of the command's `events`.
     pub(crate) fn date_each_older_item<'a>(
         &mut self,
         before: Option<&'a Self>,
@@ -191,7 +191,8 @@ impl UserHead {
         packed
     }
 
-    /// Returns the head of a row, or `None` if it is malformed. Only a writer needs the days of counts and older items.
+    /// Returns the record of a row, or `None` if it is malformed. Only a writer needs the days of counts and older
+    /// items.
     pub(crate) fn from_row(row: HeadRow, has_counts: bool) -> Option<Self> {
         let role = row.role();
         let (packed, mut counted_days) = (row.profile.unwrap_or_default(), BTreeMap::new());
