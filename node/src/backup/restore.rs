@@ -38,7 +38,7 @@ use super::recovery_point::RecoveryPoint;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
-use crate::machine::MARKS_FILE;
+use crate::machine::WATERMARKS_FILE;
 use crate::start::replicas::{OpenedGroup, open_group};
 use crate::start::wide_machine::WideViews;
 
@@ -117,7 +117,7 @@ pub async fn restore_node(
     }
     check_empty(data_dir)?;
     remove_tree(&unfinished).map_err(BackupError::other)?;
-    remove_tree(&data_dir.join(MARKS_FILE)).map_err(BackupError::other)?;
+    remove_tree(&data_dir.join(WATERMARKS_FILE)).map_err(BackupError::other)?;
     let restored = restore_into(&unfinished, config, options).await;
     let moved =
         RESTORED_ENTRIES.iter().filter(|name| restored.is_ok() && unfinished.join(name).exists());

@@ -1,6 +1,6 @@
 //! The machine under a node: its files, keys, certificates and disk.
 
-mod disk_marks;
+mod disk_watermarks;
 mod issuer_files;
 mod problem;
 
@@ -29,7 +29,7 @@ use crate::keys::ReplaceableKeys;
 use crate::service::AuditStatus;
 use crate::upkeep::UpkeepStatus;
 
-pub(crate) use disk_marks::{DiskHistory, MARKS_FILE, read_marks};
+pub(crate) use disk_watermarks::{DiskHistory, WATERMARKS_FILE, read_watermarks};
 pub use issuer_files::ISSUER_DIR;
 pub use problem::{NodeProblem, Severity};
 

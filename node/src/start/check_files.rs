@@ -21,6 +21,6 @@ pub async fn check_files(
     keys::open_with_epochs(&config.keys_dir, &config.data_dir, &epochs, entropy)?;
     config.key_folder().read_receipt_keys()?;
     keys::open_cluster_secret(&config.cluster_key, &config.data_dir)?;
-    crate::machine::read_marks(&config.data_dir)?;
+    crate::machine::read_watermarks(&config.data_dir)?;
     Ok(DataDir::check_owner(&config.data_dir, &identity.cluster, &identity.name)?)
 }

@@ -78,7 +78,7 @@ impl StartContext<'_> {
                     .collect(),
                 ..Hello::default()
             };
-            let for_all = machine.disk_history.add_marks(peer, for_all);
+            let for_all = machine.disk_history.add_watermarks(peer, for_all);
             if peer.domain != domain {
                 return for_all;
             }

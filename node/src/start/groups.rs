@@ -118,7 +118,7 @@ impl StartContext<'_> {
                 host.delete_files(&id).await?;
             }
         }
-        self.machine.upkeep.load_clean_mark();
+        self.machine.upkeep.load_clean_watermark();
         let (groups, raft_id) = (host.groups.clone(), host.store.data_dir().raft_id());
         let hello = self.build_hello(
             raft_id,

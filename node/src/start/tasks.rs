@@ -66,7 +66,10 @@ impl NodeCore {
         let (statuses, environment) =
             (Arc::clone(&parts.peer_statuses), running.host.environment.clone());
         let disk = Arc::clone(&parts.machine.disk_history);
-        tasks.spawn_cancellable("marks", disk.maintain_marks(statuses, environment, tasks.clone()));
+        tasks.spawn_cancellable(
+            "marks",
+            disk.maintain_watermarks(statuses, environment, tasks.clone()),
+        );
         self.start_group_tasks(config, seeds);
         self.start_upkeep_tasks();
         tasks.spawn_cancellable("register", registration.run(self, addresses));

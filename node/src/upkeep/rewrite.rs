@@ -102,7 +102,7 @@ impl Upkeep {
             shards.iter().map(|it| it.group.read_barrier(BARRIER_TIMEOUT)),
         ))
         .await;
-        let mut mark = CleanMark { began_ms: began.0, ..CleanMark::default() };
+        let mut watermark = CleanMark { began_ms: began.0, ..CleanMark::default() };
         let groups = {
             let (book, _turn) =
                 (&self.parts.machine.stays, self.parts.machine.stays.change_lock.lock().await);
@@ -114,15 +114,17 @@ impl Upkeep {
                 }
                 barrier?;
                 // Of a group that has left, only the segments of the log still hold something.
-                mark.indexes
+                watermark
+                    .indexes
                     .extend(stay.has_ended.then(|| (name.clone(), group.reader().applied_index())));
-                mark.stays.insert(name, stay.number);
+                watermark.stays.insert(name, stay.number);
             }
             Vec::from_iter(self.parts.groups.iter())
         };
         // The groups share the log. So that little is left to copy, those without users get a snapshot too.
         for group in &groups {
-            mark.indexes
+            watermark
+                .indexes
                 .extend(take_snapshot(group).await?.map(|index| (group.id().to_string(), index)));
         }
         let groups = Vec::from_iter(groups.into_iter().map(|group| Arc::downgrade(&group)));
@@ -132,20 +134,20 @@ impl Upkeep {
         if let Some(backup) = &self.backup {
             backup.copy_before_purge(expiry).await?;
         }
-        self.rewrite_log(&groups, &mark.indexes).await?;
+        self.rewrite_log(&groups, &watermark.indexes).await?;
         let buffer = &self.parts.event_buffer;
         wait_until("buffered events", || {
             buffer.oldest_received_at().is_none_or(|oldest| oldest > began)
         })
         .await?;
         if pace == RewritePace::Now {
-            wait_until("the lists", || self.parts.learning.hurry_lists(&mark.indexes)).await?;
+            wait_until("the lists", || self.parts.learning.hurry_lists(&watermark.indexes)).await?;
         }
-        mark.ended_ms = self.now().0;
+        watermark.ended_ms = self.now().0;
         self.run_blocking(move |upkeep| {
             let is_clean = upkeep.remove_leftovers(pace)?;
-            mark.indexes.retain(|_, _| is_clean);
-            upkeep.status().store_clean_mark(mark).map_err(Failure::broken)
+            watermark.indexes.retain(|_, _| is_clean);
+            upkeep.status().store_clean_watermark(watermark).map_err(Failure::broken)
         })
         .await?;
         if pace == RewritePace::Now {

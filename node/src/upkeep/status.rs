@@ -64,32 +64,32 @@ impl UpkeepStatus {
     }
 
     /// Reads the result of the last rewrite, once the node knows which member it is. Without it, nothing counts as clean.
-    pub(crate) fn load_clean_mark(&self) {
+    pub(crate) fn load_clean_watermark(&self) {
         let bytes = read_checked(&self.clean_file).ok().flatten().unwrap_or_default();
         *self.clean.lock() = CleanMark::decode(&bytes[..]).unwrap_or_default();
     }
 
     /// Stores the result of a rewrite. One that ends late takes nothing back.
-    pub(super) fn store_clean_mark(&self, mut mark: CleanMark) -> Result<(), StoreError> {
+    pub(super) fn store_clean_watermark(&self, mut watermark: CleanMark) -> Result<(), StoreError> {
         let known = self.clean.lock().clone();
         for (group, index) in &known.indexes {
             let stay = known.stays.get(group).copied().unwrap_or_default();
             let (new_stay, new_index) = (
-                mark.stays.entry(group.clone()).or_default(),
-                mark.indexes.entry(group.clone()).or_default(),
+                watermark.stays.entry(group.clone()).or_default(),
+                watermark.indexes.entry(group.clone()).or_default(),
             );
             (*new_stay, *new_index) = (stay, *index).max((*new_stay, *new_index));
         }
-        write_checked(&self.clean_file, &mark.encode_to_vec())?;
-        *self.clean.lock() = mark;
+        write_checked(&self.clean_file, &watermark.encode_to_vec())?;
+        *self.clean.lock() = watermark;
         Ok(())
     }
 
     /// Returns the log index up to which no file of this node holds what the group has deleted.
     pub(crate) fn clean_index(&self, group: &GroupId, stay: u32) -> u64 {
-        let (mark, group) = (self.clean.lock(), group.to_string());
-        let is_same_stay = mark.stays.get(&group).copied().unwrap_or_default() == stay;
-        if is_same_stay { mark.indexes.get(&group).copied().unwrap_or_default() } else { 0 }
+        let (watermark, group) = (self.clean.lock(), group.to_string());
+        let is_same_stay = watermark.stays.get(&group).copied().unwrap_or_default() == stay;
+        if is_same_stay { watermark.indexes.get(&group).copied().unwrap_or_default() } else { 0 }
     }
 
     /// Returns the time at which the last finished rewrite began.

@@ -29,7 +29,7 @@ pub use self::cases::{StoredCase, read_cases, read_complaints};
 pub use self::counts::{GroupCount, GroupCounts, read_counts};
 pub use self::domain_order::{read_home_learning, read_statements};
 pub use self::erasures::{
-    ErasureCounts, ErasureProgress, are_marks_expired, count_erased_since, list_erasures,
+    ErasureCounts, ErasureProgress, are_dedup_hashes_expired, count_erased_since, list_erasures,
     read_erasure, read_last_erasure, read_refused_index, weigh_departure,
 };
 pub use self::event_pages::{EventPage, EventReader, TimePosition};

@@ -363,7 +363,7 @@ impl ErasureService {
             waits: self.buffer.oldest_received_at().is_some_and(|oldest| oldest <= erased),
             unmarked: rows
                 .as_ref()
-                .map_or(Ok(true), |rows| users::read::are_marks_expired(rows, erased))?,
+                .map_or(Ok(true), |rows| users::read::are_dedup_hashes_expired(rows, erased))?,
             epoch: shard.cipher.oldest_epoch(),
             clean_index: self.upkeep.clean_index(id, self.stays.last_stay(id).number),
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),

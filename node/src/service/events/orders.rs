@@ -1,7 +1,8 @@
 //! Lets each line of an order count once, on whichever day and by whichever way it comes.
 //!
-//! The marks have no user, so they stand in the domain's first group, apart from the events. A line is marked only after
-//! its event is stored. A request that breaks off in between loses nothing, and its repeat is known by the event's id.
+//! The deduplication hashes have no user, so they stand in the domain's first group, apart from the events. A line is
+//! marked only after its event is stored. A request that breaks off in between loses nothing, and its repeat is known
+//! by the event's id.
 
 use std::collections::BTreeMap;
 
@@ -97,8 +98,8 @@ impl EventService {
         Ok(())
     }
 
-    /// Stores the events of an app. They don't wait for the group with the marks: while it is down, a repeated order
-    /// is known only by its events' ids.
+    /// Stores the events of an app. They don't wait for the group with the deduplication hashes: while it is down, a
+    /// repeated order is known only by its events' ids.
     pub(super) async fn store_once(
         &self,
         pending: &PendingEvents,

@@ -12,7 +12,7 @@ use super::from_abroad::error_to_failure;
 use super::{EventService, PendingEvents};
 
 impl EventService {
-    /// Books one user's purchases and refunds, each in the group that has the marks of its list.
+    /// Books one user's purchases and refunds, each in the group that has the deduplication hashes of its list.
     pub(super) async fn book_revenue(
         &self,
         pending: &PendingEvents,

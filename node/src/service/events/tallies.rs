@@ -86,7 +86,7 @@ impl EventService {
     ) -> Result<(CommandOutcome, Vec<v1::EventError>), Failure> {
         let (mut by_group, mut errors) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
         let faulty = BTreeSet::from_iter(faulty.iter().filter_map(v1::EventError::event_index));
-        let mut marks_by_list = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut hashes_by_list = BTreeMap::<_, BTreeSet<_>>::new();
         for (at, event) in events.iter().enumerate().filter(|(_, event)| !event.log_id().is_empty())
         {
             let path = format!("events[{at}].");
@@ -96,11 +96,11 @@ impl EventService {
             // The group counts across requests. This keeps a flood in one request out of its log.
             let mut check_room = |reaction: Option<(usize, TallyChange)>| {
                 let Some((_, change)) = &reaction else { return Ok(None) };
-                let marks = marks_by_list.entry(change.list_mark.clone()).or_default();
-                marks.insert(change.mark.clone());
+                let dedup_hashes = hashes_by_list.entry(change.list_mark.clone()).or_default();
+                dedup_hashes.insert(change.mark.clone());
                 match change.label.as_ref().and_then(|label| label.items) {
-                    Some(items) if marks.len() > items as usize => {
-                        marks.remove(&change.mark);
+                    Some(items) if dedup_hashes.len() > items as usize => {
+                        dedup_hashes.remove(&change.mark);
                         Err(("log_id", "is of a list with fewer items than have reactions"))
                     }
                     _ => Ok(reaction),
@@ -130,8 +130,8 @@ impl EventService {
         u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default()
     }
 
-    /// Returns the number of the group that has the marks and the revenue of a list. A division leaves both with the
-    /// parent, so a refund must find its purchase by the number of groups on the list's day.
+    /// Returns the number of the group that has the deduplication hashes and the revenue of a list. A division leaves
+    /// both with the parent, so a refund must find its purchase by the number of groups on the list's day.
     pub(super) fn choose_group(&self, id: &[u8; 16], label: &ListLabel) -> usize {
         let ledger = self.context.policy.read_ledger();
         let mut former = ledger.list_former_groups(self.context.domain()).iter();
@@ -153,7 +153,7 @@ impl EventService {
         Ok((id, label))
     }
 
-    /// Returns the change that an event makes, and the group that has the marks of its list.
+    /// Returns the change that an event makes, and the group that has the deduplication hashes of its list.
     fn read_reaction(
         &self,
         event: &v1::Event,
@@ -172,11 +172,11 @@ impl EventService {
             .ok_or(("item", "is not in the catalog"))?;
         let group = self.choose_group(&id, &label);
         let list_mark = [&id, &[kind as u8][..]].concat();
-        let mark = [&list_mark, item.as_str().as_bytes()].concat();
+        let dedup_hash = [&list_mark, item.as_str().as_bytes()].concat();
         let (counts, people) = (kind.to_counts(1).into(), Vec::new());
         Ok((!label.is_uncounted).then_some((
             group,
-            TallyChange { label: Some(label), counts, people, mark, list_mark },
+            TallyChange { label: Some(label), counts, people, mark: dedup_hash, list_mark },
         )))
     }
 }

@@ -1,5 +1,5 @@
-//! Events without a link to their user. They leave counters of items and pairs, and marks that lose their meaning
-//! with the day's salt.
+//! Events without a link to their user. They leave counters of items and pairs, and deduplication hashes that lose
+//! their meaning with the day's salt.
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::{ORDER_LINES_MAX, RIGHT_CLOCK_SKEW_MS_MAX};
@@ -16,13 +16,13 @@ use crate::rows::command_batch::CommandBatch;
 use crate::rows::counters::{CountedUser, CountingPolicy, count_user, counter_key, day_of};
 use crate::rows::event::{EventKind, UserEvent, check_event_count};
 use crate::rows::outcome::{ApplyError, CommandOutcome, CommandRefusal};
-use crate::rows::schema::{FORMAT, UsersRowKind, kind_key, mark_key, pair_key};
+use crate::rows::schema::{FORMAT, UsersRowKind, dedup_hash_key, kind_key, pair_key};
 
-/// The number of bytes of a mark.
-const MARK_BYTES: usize = 16;
-/// The most expired marks that one command deletes. Their salt is deleted at once, so the marks mean nothing
-/// any more.
-const EXPIRED_MARKS_MAX: usize = 4096;
+/// The number of bytes of a deduplication hash.
+const DEDUP_HASH_BYTES: usize = 16;
+/// The most expired deduplication hashes that one command deletes. Their salt is deleted at once, so the deduplication
+/// hashes mean nothing any more.
+const EXPIRED_HASHES_MAX: usize = 4096;
 
 /// Counts events. An event that was already seen that day counts as a duplicate and changes nothing.
 pub(crate) fn apply(
@@ -38,21 +38,21 @@ pub(crate) fn apply(
     }
     let salt = salt_for_day(batch, change)?;
     let OpenBody { events, tallies, revenue, census } = open_body(batch, change, &salt)?;
-    delete_expired_marks(batch, day);
+    delete_expired_hashes(batch, day);
     let mut outcome = CommandOutcome::default();
     for (event, item) in &events {
-        if !insert_mark(batch, day, &event.event_mark)? {
+        if !insert_dedup_hash(batch, day, &event.event_mark)? {
             outcome.duplicates += 1;
             continue;
         }
         outcome.accepted += 1;
         let has_orders = batch.log_version() >= LogVersion::ORDER_PAIRS;
-        if event.weight > 0.0 && insert_mark(batch, day, &event.person_mark)? {
+        if event.weight > 0.0 && insert_dedup_hash(batch, day, &event.person_mark)? {
             let counted =
                 CountedUser::Anonymous { day, event_day: has_orders.then_some(event.day.min(day)) };
             count_user(batch, counter_key(item.as_str()), &counted, event.weight, now)?;
         }
-        if event.weight > 0.0 && has_orders && event.order_mark.len() == MARK_BYTES {
+        if event.weight > 0.0 && has_orders && event.order_mark.len() == DEDUP_HASH_BYTES {
             count_pairs(batch, day, now, &salt, event)?;
         }
     }
@@ -65,7 +65,7 @@ pub(crate) fn apply(
         }
     }
     for change in &revenue {
-        if insert_mark(batch, day, &change.mark)? {
+        if insert_dedup_hash(batch, day, &change.mark)? {
             add_revenue(batch, change)?;
         }
     }
@@ -82,12 +82,12 @@ fn admit_reaction(
     let is_bounded = batch.log_version() >= LogVersion::SALES && !tally.list_mark.is_empty();
     let items = match tally.label.as_ref().and_then(|label| label.items) {
         Some(items) if is_bounded => items,
-        _ => return insert_mark(batch, day, &tally.mark),
+        _ => return insert_dedup_hash(batch, day, &tally.mark),
     };
-    let key = mark_key(day, &tally.list_mark);
+    let key = dedup_hash_key(day, &tally.list_mark);
     let taken =
         batch.get(&key).and_then(|row| row.first_chunk().copied()).map_or(0, u32::from_le_bytes);
-    if taken >= items || !insert_mark(batch, day, &tally.mark)? {
+    if taken >= items || !insert_dedup_hash(batch, day, &tally.mark)? {
         return Ok(false);
     }
     batch.put(key, (taken + 1).to_le_bytes().into()).map(|()| true)
@@ -102,29 +102,29 @@ fn count_pairs(
     salt: &DataKey,
     event: &AggregateEvent,
 ) -> Result<(), ApplyError> {
-    let key = mark_key(day, &event.order_mark);
+    let key = dedup_hash_key(day, &event.order_mark);
     let mut lines = batch.get_sealed::<OrderRow>(salt, &key)?.unwrap_or_default().lines;
     if lines.len() >= ORDER_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
     let kind = if batch.log_version() >= LogVersion::SALES { event.kind } else { None };
     let kind_mark = kind.map(|_| event.kind_mark.clone()).unwrap_or_default();
-    let mut count_once = |mark: &[u8], key| {
-        if insert_mark(batch, day, mark)? {
+    let mut count_once = |dedup_hash: &[u8], key| {
+        if insert_dedup_hash(batch, day, dedup_hash)? {
             count_user(batch, key, &CountedUser::Anonymous { day, event_day: None }, 1.0, now)?;
         }
         Ok::<_, ApplyError>(())
     };
-    let join_marks =
+    let join_dedup_hashes =
         |one: &[u8], other: &[u8]| salt.keyed_hash("pair", &[one.min(other), one.max(other)]);
     if let Some(kind) = kind {
         count_once(&kind_mark, kind_key(&[kind]))?;
     }
     for line in &lines {
-        let mark = join_marks(&line.person_mark, &event.person_mark);
-        count_once(&mark, pair_key(&line.item, &event.item))?;
+        let dedup_hash = join_dedup_hashes(&line.person_mark, &event.person_mark);
+        count_once(&dedup_hash, pair_key(&line.item, &event.item))?;
         if let Some((one, other)) = line.kind.zip(kind) {
-            count_once(&join_marks(&line.kind_mark, &kind_mark), kind_key(&[one, other]))?;
+            count_once(&join_dedup_hashes(&line.kind_mark, &kind_mark), kind_key(&[one, other]))?;
         }
     }
     let (item, person_mark) = (event.item.clone(), event.person_mark.clone());
@@ -221,8 +221,8 @@ fn open_body(
 }
 
 fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
-    if event.person_mark.len() != MARK_BYTES || event.event_mark.len() != MARK_BYTES {
-        return Err(CommandRefusal::malformed(format!("a mark has {MARK_BYTES} bytes")));
+    if event.person_mark.len() != DEDUP_HASH_BYTES || event.event_mark.len() != DEDUP_HASH_BYTES {
+        return Err(CommandRefusal::malformed(format!("a mark has {DEDUP_HASH_BYTES} bytes")));
     }
     if !(0.0..=1.0).contains(&event.weight) {
         return Err(CommandRefusal::malformed("a weight is not within 0 and 1"));
@@ -230,49 +230,50 @@ fn check_event(event: &AggregateEvent) -> Result<ItemId, CommandRefusal> {
     ItemId::new(event.item.as_str()).map_err(|error| CommandRefusal::malformed(error.to_string()))
 }
 
-/// Sets a mark. Returns whether it is new.
-fn insert_mark(
+/// Sets a deduplication hash. Returns whether it is new.
+fn insert_dedup_hash(
     batch: &mut CommandBatch<'_, '_>,
     day: u32,
-    mark: &[u8],
+    dedup_hash: &[u8],
 ) -> Result<bool, ApplyError> {
-    let key = mark_key(day, mark);
+    let key = dedup_hash_key(day, dedup_hash);
     if batch.contains_key(&key) {
         return Ok(false);
     }
     batch.put(key, Vec::new()).map(|()| true)
 }
 
-/// Deletes some marks of the days before `day`. Returns whether more may be left.
-pub(super) fn delete_expired_marks(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
-    let old = batch.stored_keys(&mark_key(0, &[]), &mark_key(day, &[]), EXPIRED_MARKS_MAX);
+/// Deletes some deduplication hashes of the days before `day`. Returns whether more may be left.
+pub(super) fn delete_expired_hashes(batch: &mut CommandBatch<'_, '_>, day: u32) -> bool {
+    let old =
+        batch.stored_keys(&dedup_hash_key(0, &[]), &dedup_hash_key(day, &[]), EXPIRED_HASHES_MAX);
     old.iter().for_each(|key| batch.delete(key.to_vec()));
-    old.len() == EXPIRED_MARKS_MAX
+    old.len() == EXPIRED_HASHES_MAX
 }
 
-/// Replaces an event's user by marks under a day's salt. Without the order's id, the time stands for it.
+/// Replaces an event's user by deduplication hashes under a day's salt. Without the order's id, the time stands for it.
 pub(super) fn anonymize_event(
     salt: &DataKey,
     user: &UserKey,
     event: &UserEvent,
     counting: CountingPolicy,
 ) -> AggregateEvent {
-    let mark = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
+    let dedup_hash = |what, part: &[u8]| salt.keyed_hash(what, &[user.as_bytes(), part]).to_vec();
     AggregateEvent {
         item: event.item.to_string(),
         weight: if event.is_positive() && counting == CountingPolicy::Counted { 1.0 } else { 0.0 },
-        person_mark: mark("person", event.item.as_str().as_bytes()),
-        event_mark: mark("event", event.id.as_str().as_bytes()),
+        person_mark: dedup_hash("person", event.item.as_str().as_bytes()),
+        event_mark: dedup_hash("event", event.id.as_str().as_bytes()),
         day: day_of(event.at).unwrap_or_default(),
         order_mark: match (event.kind, &event.order) {
-            (EventKind::Purchase, Some(order)) => mark("order", order.as_str().as_bytes()),
-            (EventKind::Purchase, None) => mark("moment", &event.at.0.to_be_bytes()),
+            (EventKind::Purchase, Some(order)) => dedup_hash("order", order.as_str().as_bytes()),
+            (EventKind::Purchase, None) => dedup_hash("moment", &event.at.0.to_be_bytes()),
             _ => Vec::new(),
         },
         kind: event.item_kind,
         kind_mark: event
             .item_kind
-            .map(|kind| mark("kind", &kind.to_be_bytes()))
+            .map(|kind| dedup_hash("kind", &kind.to_be_bytes()))
             .unwrap_or_default(),
     }
 }

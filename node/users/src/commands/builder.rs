@@ -269,13 +269,13 @@ impl CommandBuilder {
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         let CommandTime { asked_at, proposed_at: now } = when.into();
-        let marks = DataKey::generate(self.entropy.as_ref())?;
+        let hash_key = DataKey::generate(self.entropy.as_ref())?;
         let change = ErasePerson {
             row_key: user.as_bytes().to_vec(),
             receipt: erase.receipt_hash.to_vec(),
             holder: erase.holder_hash.to_vec(),
             asked_ms: asked_at.0,
-            marks: Some(self.cipher.wrap_marks_key(user, &marks)?),
+            marks: Some(self.cipher.wrap_dedup_key(user, &hash_key)?),
             learnable: erase.is_trainable,
             is_move: erase.is_move,
             deadline_days: erase.deadline_days,
@@ -358,7 +358,7 @@ impl CommandBuilder {
         })
     }
 
-    /// Adds to the cells of the report. The command has each mark only as a hash under the day's salt.
+    /// Adds to the cells of the report. The command has each deduplication hash only as a hash under the day's salt.
     ///
     /// # Errors
     /// [`CommandBuildError`].

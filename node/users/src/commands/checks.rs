@@ -41,8 +41,9 @@ pub fn check_command(cipher: &RowCipher, command: &[u8]) -> Result<(), CommandBu
         }
         Some(Change::Erase(change)) => {
             let user = super::erase::check_erasure(&change)?;
-            let marks = change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
-            cipher.unwrap_marks_key(&user, &marks)?;
+            let hash_key =
+                change.marks.ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
+            cipher.unwrap_dedup_key(&user, &hash_key)?;
         }
         Some(Change::Expire(change)) => {
             for renewal in &change.renewals {

@@ -24,7 +24,7 @@ use crate::rows::tombstone::{
 };
 
 /// The most ids of events in buckets that an erasure marks. Further ones are known by their time alone.
-const MARKS_MAX: usize = 10_000;
+const DEDUP_HASHES_MAX: usize = 10_000;
 /// The most erasures of other ids that one row names. With more it would not fit.
 const LINKED_ERASURES_MAX: usize = 512;
 /// The number of bytes of the hashes in a command.
@@ -49,7 +49,7 @@ pub(crate) fn apply(
     if batch.contains_key(&receipt) {
         return Ok(CommandOutcome::default());
     }
-    let marks =
+    let dedup_key =
         change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
     // As with consent, an edge whose clock is ahead must not block later requests at other edges for long. So
     // the request time is at most the leader's time plus the allowed clock skew. Without the skew, a leader
@@ -67,13 +67,13 @@ pub(crate) fn apply(
     };
     let (erasure_epoch, earlier) = (batch.log_index(), previous.row().cloned().unwrap_or_default());
     let stamp = ErasureStamp { asked_at, erased_at: now, erasure_epoch };
-    let tombstone = PendingTombstone::new(batch.cipher, &user, previous, stamp, marks)?;
+    let tombstone = PendingTombstone::new(batch.cipher, &user, previous, stamp, dedup_key)?;
     let mut row = ErasureRow {
         format: FORMAT,
         asked_ms: asked_at.0,
         erased_ms: now.0,
         log_index: erasure_epoch,
-        epoch: marks.epoch,
+        epoch: dedup_key.epoch,
         holder: change.holder.clone(),
         ..ErasureRow::default()
     };
@@ -220,15 +220,16 @@ fn uncount_and_mark(
 ) -> Result<(), ApplyError> {
     writer.update_counters(batch, &BTreeMap::new())?;
     let rows = uncount_events(batch, writer, usize::MAX)?;
-    let mut marks =
-        Vec::from_iter(rows.iter().filter_map(|(event, _)| tombstone.event_mark_key(event)));
+    let mut dedup_hashes =
+        Vec::from_iter(rows.iter().filter_map(|(event, _)| tombstone.event_hash_key(event)));
     let buckets = writer.list_buckets(batch, 0, usize::MAX);
     let events = buckets
         .iter()
         .flat_map(|row| open_bucket(batch.cipher, &writer.key, &row.key, &row.value))
         .flatten();
-    marks.extend(events.filter_map(|event| tombstone.event_mark_key(&event)).take(MARKS_MAX));
-    marks.into_iter().try_for_each(|mark| batch.put(mark, Vec::new()))
+    dedup_hashes
+        .extend(events.filter_map(|event| tombstone.event_hash_key(&event)).take(DEDUP_HASHES_MAX));
+    dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))
 }
 
 /// Records that another domain has erased its slice, or that the erasure waits for one more domain.

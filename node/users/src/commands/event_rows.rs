@@ -90,10 +90,10 @@ pub(super) fn uncount_events(
     found
         .sort_by_cached_key(|(event, day)| (day.is_none(), event.at, event.id.as_str().to_owned()));
     for (event, counted_day) in &mut found {
-        let mark = Some(item_user_key(writer, event))
+        let counted_key = Some(item_user_key(writer, event))
             .filter(|key| event.is_positive() && batch.contains_key(key));
-        *counted_day = if mark.is_some() { counted_day.or(day_of(event.at)) } else { None };
-        mark.into_iter().for_each(|key| batch.delete(key));
+        *counted_day = if counted_key.is_some() { counted_day.or(day_of(event.at)) } else { None };
+        counted_key.into_iter().for_each(|key| batch.delete(key));
         counted_day.map_or(Ok(()), |day| uncount_user(batch, event.item.as_str(), day))?;
     }
     Ok(found)

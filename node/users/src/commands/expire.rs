@@ -6,12 +6,12 @@ use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow,
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::types::LogVersion;
 
-use super::anonymous_events::delete_expired_marks;
+use super::anonymous_events::delete_expired_hashes;
 use super::apply::parse_user_key;
 use super::cases::delete_complaint;
 use super::key_renewal::renew_keys;
 use super::log_heads::note_expired_head;
-use super::orders::note_expired_mark;
+use super::orders::note_expired_hash;
 use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::rows::bucket::key_to_bound;
@@ -61,7 +61,7 @@ pub(super) fn apply(
             match UsersRowKind::from_key(key) {
                 Some(UsersRowKind::Case) => delete_complaint(batch, key),
                 Some(UsersRowKind::LogHead) => note_expired_head(batch, key)?,
-                Some(UsersRowKind::OrderMark) => note_expired_mark(batch, key)?,
+                Some(UsersRowKind::OrderHash) => note_expired_hash(batch, key)?,
                 _ => {}
             }
             batch.delete(key.clone());
@@ -69,7 +69,7 @@ pub(super) fn apply(
     }
     if change.ends_scan {
         let (today, salt) = (day_of(now).unwrap_or_default(), UsersRowKind::Salt.prefix());
-        progress.outcome.is_unfinished |= delete_expired_marks(batch, today);
+        progress.outcome.is_unfinished |= delete_expired_hashes(batch, today);
         if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
         }

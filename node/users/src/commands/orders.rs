@@ -1,5 +1,5 @@
-//! The rows about orders, which name no user: the marks by which each line counts once, and the number of
-//! different buyers in one import.
+//! The rows about orders, which name no user: the deduplication hashes by which each line counts once, and the number
+//! of different buyers in one import.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(super) fn apply(
 ) -> Result<CommandOutcome, ApplyError> {
     let marked_day = day_of(now).unwrap_or_default();
     for line in &change.lines {
-        let key = UsersRowKind::OrderMark.named_key(&line.hash);
+        let key = UsersRowKind::OrderHash.named_key(&line.hash);
         let new = OrderMarkRow { format: FORMAT, day: line.day, state: line.state, marked_day };
         let row = batch.get_plain(&key)?.unwrap_or(new);
         batch.put_plain(key, &OrderMarkRow { state: row.state.max(line.state), ..row })?;
@@ -41,8 +41,8 @@ pub(super) fn apply(
     Ok(CommandOutcome::default())
 }
 
-/// Widens the span of expired marks by one that is about to go. An order of these days counts as seen.
-pub(super) fn note_expired_mark(
+/// Widens the span of expired deduplication hashes by one that is about to go. An order of these days counts as seen.
+pub(super) fn note_expired_hash(
     batch: &mut CommandBatch<'_, '_>,
     key: &[u8],
 ) -> Result<(), ApplyError> {

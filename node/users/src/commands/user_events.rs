@@ -33,7 +33,8 @@ pub(super) fn parse_events(
 }
 
 /// Drops events from before an erasure, and returns the others. If the request was made before the erasure, all
-/// events are dropped. Each dropped event gets a mark, so that the group recognizes it if it is sent again.
+/// events are dropped. Each dropped event gets a deduplication hash, so that the group recognizes it if it is sent
+/// again.
 pub(super) fn without_erased(
     batch: &mut CommandBatch<'_, '_>,
     erasure: &ErasureRecord,
@@ -46,8 +47,8 @@ pub(super) fn without_erased(
         all_erased || erasure.covers_event(event, batch.log_version(), has)
     };
     let (erased, remaining): (Vec<_>, Vec<_>) = events.into_iter().partition(is_erased);
-    let marks = erased.iter().filter_map(|event| erasure.event_mark_key(event));
-    marks.into_iter().try_for_each(|mark| batch.put(mark, Vec::new()))?;
+    let dedup_hashes = erased.iter().filter_map(|event| erasure.event_hash_key(event));
+    dedup_hashes.into_iter().try_for_each(|dedup_hash| batch.put(dedup_hash, Vec::new()))?;
     Ok(remaining)
 }
 

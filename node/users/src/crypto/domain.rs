@@ -121,7 +121,7 @@ impl DomainSecret {
         mac.first_chunk().copied().unwrap_or_default()
     }
 
-    /// Returns the mark of an order's line: the `repeat`th one with this item, from 0.
+    /// Returns the deduplication hash of an order's line: the `repeat`th one with this item, from 0.
     pub fn order_line(&self, order: &str, item: &str, repeat: u32) -> [u8; 16] {
         self.order_key.compute_mac_128(&[
             order.as_bytes(),

@@ -49,7 +49,7 @@ impl InheritedRows {
             write_batch(heir, view, at, |batch| moved.restore_counts(batch));
         }
         for row in &self.rows {
-            // The epoch of an expired salt or of expired marks may be gone. Nothing opens them any more.
+            // The epoch of an expired salt or of expired deduplication hashes may be gone. Nothing opens them any more.
             write_batch(heir, view, at, |batch| reseal_row(batch, parent, row).or(Ok(())));
         }
     }
@@ -96,15 +96,15 @@ fn reseal_row(
     let (heir, kind) = (batch.cipher, UsersRowKind::from_key(at));
     if let Some((user, _)) = UsersRowKind::Tombstone.read_user_part(at) {
         let row: TombstoneRow = decode_row(value)?;
-        let rewrap = |marks| parent.rewrap_key(heir, marks, |it| it.marks_context(&user));
-        let marks = row.marks.as_ref().map(rewrap).transpose()?;
-        batch.put_plain(at.to_vec(), &TombstoneRow { marks, ..row })
+        let rewrap = |hash_key| parent.rewrap_key(heir, hash_key, |it| it.dedup_key_context(&user));
+        let hash_key = row.marks.as_ref().map(rewrap).transpose()?;
+        batch.put_plain(at.to_vec(), &TombstoneRow { marks: hash_key, ..row })
     } else if kind == Some(UsersRowKind::Salt) {
         let row: SaltRow = decode_row(value)?;
         let rewrap = |salt| parent.rewrap_key(heir, salt, |it| it.day_context(row.day));
         let salt = row.salt.as_ref().map(rewrap).transpose()?;
         batch.put_plain(at.to_vec(), &SaltRow { salt, ..row })
-    } else if kind == Some(UsersRowKind::Mark)
+    } else if kind == Some(UsersRowKind::DedupHash)
         && !value.is_empty()
         && let Some(SaltRow { day, salt: Some(salt), .. }) =
             batch.get_plain(&UsersRowKind::Salt.prefix())?

@@ -54,8 +54,9 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         Kind::Key => RowFate::LeadsUser,
         Kind::Tombstone | Kind::Case => RowFate::FollowsUser,
         Kind::Erasure => RowFate::FollowsTombstone,
-        // A mark names no user. Without it, an heir would take a repeated or an erased event for a new one.
-        Kind::Salt | Kind::Mark | Kind::Scan => RowFate::Shared,
+        // A deduplication hash names no user. Without it, an heir would take a repeated or an erased event for a new
+        // one.
+        Kind::Salt | Kind::DedupHash | Kind::Scan => RowFate::Shared,
         Kind::Counter | Kind::Pair | Kind::KindCounter => RowFate::SetAside,
         Kind::Consent
         | Kind::Facts
@@ -74,7 +75,7 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         | Kind::Census
         | Kind::Statement
         | Kind::Learning
-        | Kind::OrderMark
+        | Kind::OrderHash
         | Kind::OrderSpan
         | Kind::Lineage => RowFate::Untouched,
     }
@@ -95,7 +96,8 @@ pub struct GroupDivision<'a> {
     parent: &'a RowCipher,
     secret: &'a DomainSecret,
     lineage: LineageRow,
-    /// The kinds that are left, the next one last. Tombstones come before erasures, and the salt before the marks.
+    /// The kinds that are left, the next one last. Tombstones come before erasures, and the salt before the
+    /// deduplication hashes.
     kinds: Vec<UsersRowKind>,
     last_key: Option<Bytes>,
     erasure_groups: BTreeMap<ErasureMoment, u16>,

@@ -1,4 +1,4 @@
-//! Reads what erasures have left: their progress, their tombstones and their marks.
+//! Reads what erasures have left: their progress, their tombstones and their deduplication hashes.
 
 use std::ops::Bound;
 
@@ -11,7 +11,7 @@ use super::{ROWS_PER_PAGE, RowReader, UserReadError, read_tombstone};
 use crate::crypto::UserKey;
 use crate::rows::counters::day_of;
 use crate::rows::row_cipher::decode_row;
-use crate::rows::schema::{UsersRowKind, erasure_row_key, mark_key};
+use crate::rows::schema::{UsersRowKind, dedup_hash_key, erasure_row_key};
 
 /// The progress of an erasure. It names no user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -172,13 +172,17 @@ pub fn weigh_departure(
     }
 }
 
-/// Returns whether the marks that an erasure at the time `erased` left are gone. They stand under the day after it.
+/// Returns whether the deduplication hashes that an erasure at the time `erased` left are gone. They stand under the
+/// day after it.
 ///
 /// # Errors
 /// [`UserReadError`].
-pub fn are_marks_expired(reader: &RowReader, erased: UnixMillis) -> Result<bool, UserReadError> {
-    let [from, to] =
-        [0, day_of(erased).unwrap_or_default().saturating_add(2)].map(|day| mark_key(day, &[]));
+pub fn are_dedup_hashes_expired(
+    reader: &RowReader,
+    erased: UnixMillis,
+) -> Result<bool, UserReadError> {
+    let [from, to] = [0, day_of(erased).unwrap_or_default().saturating_add(2)]
+        .map(|day| dedup_hash_key(day, &[]));
     Ok(reader.scan_range((Bound::Included(&from), Bound::Excluded(&to)), 1)?.is_empty())
 }
 

@@ -1,4 +1,4 @@
-//! Reads the marks of orders.
+//! Reads the deduplication hashes of orders.
 
 use bailiwick_proto::store::{LineState, MarkedLine, OrderMarkRow, OrderSpanRow};
 
@@ -6,7 +6,8 @@ use super::{RowReader, UserReadError};
 use crate::rows::row_cipher::decode_row;
 use crate::rows::schema::UsersRowKind;
 
-/// Returns how far each line has come. One without a mark counts as counted, if the marks of its day have expired.
+/// Returns how far each line has come. One without a deduplication hash counts as counted, if the deduplication hashes
+/// of its day have expired.
 ///
 /// # Errors
 /// [`UserReadError`].
@@ -15,14 +16,15 @@ pub fn read_line_states(
     lines: &[&MarkedLine],
 ) -> Result<Vec<LineState>, UserReadError> {
     // All rows are asked for before the first error ends the read. So one fetch brings those of another node.
-    let marks = lines.iter().map(|line| reader.get(&UsersRowKind::OrderMark.named_key(&line.hash)));
-    let marks = Vec::from_iter(marks);
+    let dedup_hashes =
+        lines.iter().map(|line| reader.get(&UsersRowKind::OrderHash.named_key(&line.hash)));
+    let dedup_hashes = Vec::from_iter(dedup_hashes);
     let span = reader.get(&UsersRowKind::OrderSpan.prefix())?;
     let span: Option<OrderSpanRow> = span.map(|row| decode_row(&row)).transpose()?;
     let mut states = Vec::new();
-    for (line, mark) in lines.iter().zip(marks) {
+    for (line, dedup_hash) in lines.iter().zip(dedup_hashes) {
         let is_expired = span.is_some_and(|it| (it.first_day..=it.last_day).contains(&line.day));
-        states.push(match mark? {
+        states.push(match dedup_hash? {
             Some(row) => decode_row::<OrderMarkRow>(&row)?.state(),
             None if is_expired => LineState::Counted,
             None => LineState::New,

@@ -171,7 +171,7 @@ pub fn list_expired_rows(
         UsersRowKind::LogHead,
         UsersRowKind::Census,
         UsersRowKind::KindCounter,
-        UsersRowKind::OrderMark,
+        UsersRowKind::OrderHash,
         UsersRowKind::Revenue,
     ] {
         let rows = scan_all(reader, &kind.prefix())?;

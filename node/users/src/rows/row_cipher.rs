@@ -80,8 +80,8 @@ impl RowCipher {
         SealContext::new(&self.group, "buffered events", user.as_bytes())
     }
 
-    /// Returns the seal context of the key for the marks of a user's erased event ids.
-    pub(crate) fn marks_context(&self, user: &UserKey) -> SealContext {
+    /// Returns the seal context of the key for the deduplication hashes of a user's erased event ids.
+    pub(crate) fn dedup_key_context(&self, user: &UserKey) -> SealContext {
         SealContext::new(&self.group, "erased marks", user.as_bytes())
     }
 
@@ -108,22 +108,22 @@ impl RowCipher {
         self.key_ring.unwrap_key(wrapped, &self.key_context(user))
     }
 
-    /// Wraps the key for the marks of a user's erased event ids under the current epoch.
-    pub(crate) fn wrap_marks_key(
+    /// Wraps the key for the deduplication hashes of a user's erased event ids under the current epoch.
+    pub(crate) fn wrap_dedup_key(
         &self,
         user: &UserKey,
         key: &DataKey,
     ) -> Result<WrappedKey, SealError> {
-        self.key_ring.wrap_key(key, &self.marks_context(user))
+        self.key_ring.wrap_key(key, &self.dedup_key_context(user))
     }
 
-    /// Unwraps the key for the marks of a user's erased event ids.
-    pub(crate) fn unwrap_marks_key(
+    /// Unwraps the key for the deduplication hashes of a user's erased event ids.
+    pub(crate) fn unwrap_dedup_key(
         &self,
         user: &UserKey,
         wrapped: &WrappedKey,
     ) -> Result<DataKey, SealError> {
-        self.key_ring.unwrap_key(wrapped, &self.marks_context(user))
+        self.key_ring.unwrap_key(wrapped, &self.dedup_key_context(user))
     }
 
     /// Returns the oldest epoch that this node has a key for. Keys wrapped under an older epoch can't be

@@ -18,8 +18,8 @@ pub const ROW_BYTES_MAX: usize = 60 << 10;
 /// The number of parts that a user's blocked items are divided into, so that each part fits a row. A keyed hash
 /// of the item chooses the part.
 pub const BLOCK_PARTS: u8 = 32;
-/// The mark of an old order stays this long, so that an import that broke off can go on.
-const ORDER_MARK_DAYS_MIN: i64 = 7;
+/// The deduplication hash of an old order stays this long, so that an import that broke off can go on.
+const ORDER_HASH_DAYS_MIN: i64 = 7;
 
 /// The kinds of row, identified by the first byte of the key. The tenant follows (4 bytes). In a user's rows,
 /// the user's key comes next (32 bytes).
@@ -57,10 +57,10 @@ pub enum UsersRowKind {
     Pair = b'o',
     /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
-    /// day, mark -> empty. A mark keyed with the day's salt was seen that day. A mark keyed with a tombstone's
-    /// key is the id of an event that was erased the day before. The mark of an order has an `OrderRow`, sealed
-    /// under the salt.
-    Mark = b'm',
+    /// day, deduplication hash -> empty. A deduplication hash keyed with the day's salt was seen that day. A
+    /// deduplication hash keyed with a tombstone's key is the id of an event that was erased the day before. The
+    /// deduplication hash of an order has an `OrderRow`, sealed under the salt.
+    DedupHash = b'm',
     /// user -> `TombstoneRow`, in plain text: the user was erased, and when.
     Tombstone = b't',
     /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
@@ -89,7 +89,7 @@ pub enum UsersRowKind {
     KindCounter = b'K',
     /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
     /// group has them.
-    OrderMark = b'O',
+    OrderHash = b'O',
     /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
     OrderSpan = b'S',
     /// day, `ListLabel` -> `RevenueRow`, in plain text: it adds up purchases, and names no user.
@@ -114,7 +114,7 @@ impl UsersRowKind {
         Self::Counter,
         Self::Pair,
         Self::Salt,
-        Self::Mark,
+        Self::DedupHash,
         Self::Tombstone,
         Self::Erasure,
         Self::Scan,
@@ -127,7 +127,7 @@ impl UsersRowKind {
         Self::Statement,
         Self::Learning,
         Self::KindCounter,
-        Self::OrderMark,
+        Self::OrderHash,
         Self::OrderSpan,
         Self::Revenue,
         Self::Lineage,
@@ -152,7 +152,7 @@ impl UsersRowKind {
             Self::Counter
             | Self::Pair
             | Self::Salt
-            | Self::Mark
+            | Self::DedupHash
             | Self::Tombstone
             | Self::Erasure
             | Self::Tally
@@ -162,7 +162,7 @@ impl UsersRowKind {
             | Self::Statement
             | Self::Learning
             | Self::KindCounter
-            | Self::OrderMark
+            | Self::OrderHash
             | Self::OrderSpan
             | Self::Revenue
             | Self::Lineage
@@ -353,9 +353,9 @@ pub(crate) fn is_row_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool 
             i64::from(*day_to_month(day).end()) * DAY_MS < limits.counters_before_ms
         }),
         // `heads_before_ms` is the time of the scan.
-        Some(UsersRowKind::OrderMark) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
+        Some(UsersRowKind::OrderHash) => decode_row(value).is_ok_and(|row: OrderMarkRow| {
             (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
-                && (i64::from(row.marked_day) + ORDER_MARK_DAYS_MIN) * DAY_MS
+                && (i64::from(row.marked_day) + ORDER_HASH_DAYS_MIN) * DAY_MS
                     < limits.heads_before_ms
         }),
         _ => false,
@@ -378,8 +378,8 @@ pub(crate) fn statement_key(number: u64) -> Vec<u8> {
 }
 
 /// Returns the key of a mark. Marks are deleted with their day.
-pub(crate) fn mark_key(day: u32, mark: &[u8]) -> Vec<u8> {
-    UsersRowKind::Mark.day_key(day, mark)
+pub(crate) fn dedup_hash_key(day: u32, dedup_hash: &[u8]) -> Vec<u8> {
+    UsersRowKind::DedupHash.day_key(day, dedup_hash)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::counters::day_of;
 use super::event::UserEvent;
 use super::outcome::CommandRefusal;
 use super::row_cipher::RowCipher;
-use super::schema::{FORMAT, UsersRowKind, mark_key};
+use super::schema::{FORMAT, UsersRowKind, dedup_hash_key};
 use crate::crypto::{DataKey, SealError, UserKey};
 
 /// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
@@ -36,8 +36,8 @@ pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
 #[derive(Default)]
 pub(crate) struct ErasureRecord {
     row: Option<TombstoneRow>,
-    /// The key for the marks of erased event ids; `None` once the marks are gone.
-    marks_key: Option<DataKey>,
+    /// The key for the deduplication hashes of erased event ids; `None` once the deduplication hashes are gone.
+    dedup_key: Option<DataKey>,
 }
 
 impl ErasureRecord {
@@ -49,10 +49,10 @@ impl ErasureRecord {
         now: UnixMillis,
     ) -> Result<Self, SealError> {
         // INVARIANT: the key is unwrapped only while it is needed. Later, the epoch that wraps it may be gone.
-        let unexpired = row.as_ref().filter(|row| day_of(now) <= marks_day(row));
+        let unexpired = row.as_ref().filter(|row| day_of(now) <= dedup_day(row));
         let wrapped = unexpired.and_then(|row| row.marks.as_ref());
-        let marks = wrapped.map(|wrapped| cipher.unwrap_marks_key(user, wrapped)).transpose()?;
-        Ok(Self { row, marks_key: marks })
+        let hash_key = wrapped.map(|wrapped| cipher.unwrap_dedup_key(user, wrapped)).transpose()?;
+        Ok(Self { row, dedup_key: hash_key })
     }
 
     pub(crate) fn row(&self) -> Option<&TombstoneRow> {
@@ -95,32 +95,32 @@ impl ErasureRecord {
         if is_planted(Mutant::ReviveErased) {
             return false;
         }
-        let marks = || self.marks_key.as_ref().zip(marks_day(row));
-        // Marks of an erasure on the day before still exist, under a day of their own.
+        let hash_key = || self.dedup_key.as_ref().zip(dedup_day(row));
+        // Deduplication hashes of an erasure on the day before still exist, under a day of their own.
         let marked = |(key, day): (&DataKey, u32)| {
-            let of = |day| has(&erased_event_mark_key(key, day, &event.id));
-            let has_earlier_marks = log_version >= LogVersion::REPEATED_ERASURES;
-            of(day) || has_earlier_marks && day.checked_sub(1).is_some_and(of)
+            let of = |day| has(&erased_event_hash_key(key, day, &event.id));
+            let has_earlier_hashes = log_version >= LogVersion::REPEATED_ERASURES;
+            of(day) || has_earlier_hashes && day.checked_sub(1).is_some_and(of)
         };
-        event.at.0 <= row.erased_ms || marks().is_some_and(marked)
+        event.at.0 <= row.erased_ms || hash_key().is_some_and(marked)
     }
 
-    /// Returns the key of the mark by which an event from before the erasure is recognized if it is sent again.
-    /// Returns `None` if there was no erasure, or if its marks have expired.
-    pub(crate) fn event_mark_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
-        let day = marks_day(self.row.as_ref()?)?;
-        self.marks_key.as_ref().map(|key| erased_event_mark_key(key, day, &event.id))
+    /// Returns the key of the deduplication hash by which an event from before the erasure is recognized if it is sent
+    /// again. Returns `None` if there was no erasure, or if its deduplication hashes have expired.
+    pub(crate) fn event_hash_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
+        let day = dedup_day(self.row.as_ref()?)?;
+        self.dedup_key.as_ref().map(|key| erased_event_hash_key(key, day, &event.id))
     }
 }
 
-/// Returns the day under which the marks of erased event ids are stored: the day after the erasure. The marks
-/// are deleted with that day.
-fn marks_day(row: &TombstoneRow) -> Option<u32> {
+/// Returns the day under which the deduplication hashes of erased event ids are stored: the day after the erasure. The
+/// deduplication hashes are deleted with that day.
+fn dedup_day(row: &TombstoneRow) -> Option<u32> {
     day_of(UnixMillis(row.erased_ms))?.checked_add(1)
 }
 
-fn erased_event_mark_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
-    mark_key(day, &key.keyed_hash("erased event", &[id.as_str().as_bytes()]))
+fn erased_event_hash_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
+    dedup_hash_key(day, &key.keyed_hash("erased event", &[id.as_str().as_bytes()]))
 }
 
 /// The times of an erasure, and the epoch that it begins.
@@ -133,12 +133,12 @@ pub(crate) struct ErasureStamp {
 /// A tombstone that an erasure is about to write.
 pub(crate) struct PendingTombstone {
     row: TombstoneRow,
-    marks_key: DataKey,
+    dedup_key: DataKey,
 }
 
 impl PendingTombstone {
-    /// Creates the tombstone. If the marks of a `previous` erasure still exist, new marks use the same key, so
-    /// that no mark is lost. Otherwise they use the `proposed` key.
+    /// Creates the tombstone. If the deduplication hashes of a `previous` erasure still exist, new deduplication hashes
+    /// use the same key, so that no deduplication hash is lost. Otherwise they use the `proposed` key.
     pub(crate) fn new(
         cipher: &RowCipher,
         user: &UserKey,
@@ -146,10 +146,10 @@ impl PendingTombstone {
         ErasureStamp { asked_at, erased_at, erasure_epoch }: ErasureStamp,
         proposed: &WrappedKey,
     ) -> Result<Self, SealError> {
-        let existing = previous.row.and_then(|row| row.marks).zip(previous.marks_key);
-        let (wrapped, marks) = match existing {
+        let existing = previous.row.and_then(|row| row.marks).zip(previous.dedup_key);
+        let (wrapped, hash_key) = match existing {
             Some(existing) => existing,
-            None => (proposed.clone(), cipher.unwrap_marks_key(user, proposed)?),
+            None => (proposed.clone(), cipher.unwrap_dedup_key(user, proposed)?),
         };
         let row = TombstoneRow {
             format: FORMAT,
@@ -159,18 +159,18 @@ impl PendingTombstone {
             marks: Some(wrapped),
             ..TombstoneRow::default()
         };
-        Ok(Self { row, marks_key: marks })
+        Ok(Self { row, dedup_key: hash_key })
     }
 
     pub(crate) fn row(&self) -> &TombstoneRow {
         &self.row
     }
 
-    /// Returns the key of the mark by which an erased event is recognized if it is sent again. Returns `None`
-    /// if the event is too old for that.
-    pub(crate) fn event_mark_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
+    /// Returns the key of the deduplication hash by which an erased event is recognized if it is sent again. Returns
+    /// `None` if the event is too old for that.
+    pub(crate) fn event_hash_key(&self, event: &UserEvent) -> Option<Vec<u8>> {
         let recent = event.at.0 > self.row.erased_ms.saturating_sub(MARKED_EVENT_AGE_MS_MAX);
-        let day = marks_day(&self.row)?;
-        recent.then(|| erased_event_mark_key(&self.marks_key, day, &event.id))
+        let day = dedup_day(&self.row)?;
+        recent.then(|| erased_event_hash_key(&self.dedup_key, day, &event.id))
     }
 }

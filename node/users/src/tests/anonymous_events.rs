@@ -36,7 +36,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     assert_eq!(replica.popularity.top_items(2, 9).len(), 1, "two people on one day");
     assert!(replica.popularity.top_items(3, 9).is_empty());
     let salt = replica.reader().get(&UsersRowKind::Salt.prefix()).unwrap().unwrap();
-    let old_marks: Vec<_> = replica.all_rows().into_iter().map(|row| row.key).collect();
+    let old_hashes: Vec<_> = replica.all_rows().into_iter().map(|row| row.key).collect();
 
     let tomorrow = NOW.plus_ms(DAY_MS);
     assert_eq!(aggregate(&mut replica, "alice", &like, tomorrow).unwrap().accepted, 1);
@@ -44,7 +44,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     assert_ne!(salt, new_salt);
     let left = replica.all_rows();
     let is_old = |key: &Bytes| {
-        UsersRowKind::from_key(key) == Some(UsersRowKind::Mark) && old_marks.contains(key)
+        UsersRowKind::from_key(key) == Some(UsersRowKind::DedupHash) && old_hashes.contains(key)
     };
     assert!(!left.iter().any(|row| is_old(&row.key)));
     let wrapped_old =
@@ -53,7 +53,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     assert!(!left.iter().any(|row| row.value.windows(secret.len()).any(|w| w == secret)));
     assert!(replica.popularity.top_items(3, 9).is_empty(), "days are not added up");
 
-    // No event is counted on a day that is over, because the marks of that day are gone.
+    // No event is counted on a day that is over, because the deduplication hashes of that day are gone.
     let late = aggregate(&mut replica, "carol", &like, NOW).unwrap_err();
     assert_eq!(late.code, UsersRefusal::Salt);
 }
@@ -63,7 +63,7 @@ fn an_empty_command_ends_the_day_too() {
     let mut replica = UsersReplica::new();
     aggregate(&mut replica, "alice", &[test_event("1", "318", "like")], NOW).unwrap();
     aggregate(&mut replica, "alice", &[], NOW.plus_ms(DAY_MS)).unwrap();
-    assert!(!kinds(&replica).contains(&UsersRowKind::Mark));
+    assert!(!kinds(&replica).contains(&UsersRowKind::DedupHash));
 }
 
 #[test]

@@ -325,7 +325,7 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     a_whole_life(&mut replica, "p0");
     let command = erasing(&replica, 1, NOW.plus_ms(5));
     apply(&mut replica, &command).unwrap();
-    assert_eq!(of_kind(&replica, UsersRowKind::Mark).len(), 3, "three ids are remembered");
+    assert_eq!(of_kind(&replica, UsersRowKind::DedupHash).len(), 3, "three ids are remembered");
     let count = |replica: &mut UsersReplica, events: &[UserEvent], now: UnixMillis| {
         let (reader, key) = (replica.reader(), test_user_key("p0"));
         let builder = &replica.builder;
@@ -337,12 +337,16 @@ fn uncounted_events_of_before_are_left_out_and_marks_go_with_their_day() {
     let at = |id: &str, ms: i64| UserEvent { at: NOW.plus_ms(ms), ..test_event(id, "318", "like") };
     let sent = [at("1", 9), at("old", 4), at("new", 9)];
     assert_eq!(count(&mut replica, &sent, NOW.plus_ms(9)), 1);
-    assert!(!read::are_marks_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
+    assert!(!read::are_dedup_hashes_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
     count(&mut replica, &[], NOW.plus_ms(DAY_MS));
-    assert_eq!(of_kind(&replica, UsersRowKind::Mark).len(), 3, "they last until the next day ends");
+    assert_eq!(
+        of_kind(&replica, UsersRowKind::DedupHash).len(),
+        3,
+        "they last until the next day ends"
+    );
     count(&mut replica, &[], NOW.plus_ms(2 * DAY_MS));
-    assert!(of_kind(&replica, UsersRowKind::Mark).is_empty());
-    assert!(read::are_marks_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
+    assert!(of_kind(&replica, UsersRowKind::DedupHash).is_empty());
+    assert!(read::are_dedup_hashes_expired(&replica.reader(), NOW.plus_ms(5)).unwrap());
 }
 
 #[test]
@@ -436,7 +440,7 @@ fn with_and_without(events: &[(u8, i64, UserEvent)]) -> (UsersReplica, UsersRepl
     let command = erasing(&with, 1, NOW.plus_ms(30 * DAY_MS));
     with.apply_raw(&command);
     without.apply_raw(b"");
-    // Marks of erased ids are deleted when the second day after the erasure begins.
+    // Deduplication hashes of erased ids are deleted when the second day after the erasure begins.
     let command = with.builder.record_anonymous_events(
         &with.reader(),
         &test_user_key("p9"),

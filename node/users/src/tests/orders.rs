@@ -1,4 +1,4 @@
-//! The marks of orders, and the revenue of purchases.
+//! The deduplication hashes of orders, and the revenue of purchases.
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::users_command::Change;
@@ -13,7 +13,8 @@ fn line(number: u8, days_ago: u32) -> MarkedLine {
     MarkedLine { hash: vec![number; 16], day, state: LineState::Counted.into() }
 }
 
-/// Runs the scan of a later day, under a law that keeps events for 180 days. Returns the number of marks that stay.
+/// Runs the scan of a later day, under a law that keeps events for 180 days. Returns the number of deduplication hashes
+/// that stay.
 fn expire(replica: &mut UsersReplica, days: i64) -> usize {
     let now = NOW.plus_ms(days * DAY_MS);
     let limits = Expire {
@@ -23,7 +24,7 @@ fn expire(replica: &mut UsersReplica, days: i64) -> usize {
     };
     let rows = read::list_expired_rows(&replica.reader(), &limits).unwrap();
     replica.apply(replica.builder.expire(Expire { rows, ..limits }, now)).unwrap();
-    kinds(replica).iter().filter(|kind| **kind == UsersRowKind::OrderMark).count()
+    kinds(replica).iter().filter(|kind| **kind == UsersRowKind::OrderHash).count()
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Finds out that a node has returned with an older copy of its disk, for example a snapshot of its volume.
 //!
 //! Such a node has forgotten votes and entries. A whole domain that returns so would serve erased users, and withdrawn
-//! consents. So each node counts up a mark on its disk, and tells its peers. A peer that shows it a later mark than the
-//! disk has ends the node.
+//! consents. So each node counts up a watermark on its disk, and tells its peers. A peer that shows it a later
+//! watermark than the disk has ends the node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,71 +22,85 @@ use tokio::time::{Instant, sleep};
 use crate::environment::Environment;
 use crate::start::StartError;
 
-/// The mark advances this often. A disk that is older by less may pass.
-const MARK_INTERVAL: Duration = Duration::from_secs(10);
+/// The watermark advances this often. A disk that is older by less may pass.
+const WATERMARK_INTERVAL: Duration = Duration::from_secs(10);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The same in the first seconds. The node must end before its domain's other older disks have elected a leader.
 const FIRST_LOOK_INTERVAL: Duration = Duration::from_millis(100);
-const MARK_BYTES_MAX: usize = 128;
+const WATERMARK_BYTES_MAX: usize = 128;
 /// The most former runs that a disk remembers.
 const FORMER_RUNS_MAX: usize = 32;
 /// The name of the file in the data directory.
-pub(crate) const MARKS_FILE: &str = "marks";
+pub(crate) const WATERMARKS_FILE: &str = "marks";
 
-/// Reads the marks of a data directory, unless it is known as an older one. Damaged marks count as none.
-pub(crate) fn read_marks(data_dir: &Path) -> Result<DiskMarks, StartError> {
-    let file = data_dir.join(MARKS_FILE);
+/// Reads the watermarks of a data directory, unless it is known as an older one. Damaged watermarks count as none.
+pub(crate) fn read_watermarks(data_dir: &Path) -> Result<DiskMarks, StartError> {
+    let file = data_dir.join(WATERMARKS_FILE);
     let bytes = read_checked(&file).ok().flatten().unwrap_or_default();
-    let marks = DiskMarks::decode(bytes.as_slice()).unwrap_or_default();
-    if marks.is_outdated { Err(StartError::OlderDisk(file)) } else { Ok(marks) }
+    let watermarks = DiskMarks::decode(bytes.as_slice()).unwrap_or_default();
+    if watermarks.is_outdated { Err(StartError::OlderDisk(file)) } else { Ok(watermarks) }
 }
 
-/// The marks of this node's disk, and those of its peers.
+/// The watermarks of this node's disk, and those of its peers.
 pub(crate) struct DiskHistory {
     file: PathBuf,
     key: SecretKey,
     /// The count that the disk had at the start, with the id and the time of this run.
     start: DiskMark,
-    marks: Mutex<DiskMarks>,
+    watermarks: Mutex<DiskMarks>,
 }
 
 impl DiskHistory {
-    /// Begins a run. A data directory without marks begins a new series.
+    /// Begins a run. A data directory without watermarks begins a new series.
     pub(crate) fn open(
         data_dir: &Path,
         secret: &DomainSecret,
         environment: &Environment,
     ) -> Result<Self, StartError> {
-        let (file, marks) = (data_dir.join(MARKS_FILE), read_marks(data_dir)?);
+        let (file, watermarks) = (data_dir.join(WATERMARKS_FILE), read_watermarks(data_dir)?);
         let mut drawn = [0; 8];
         environment.entropy.fill(&mut drawn)?;
         let (run, at_ms) = (u64::from_be_bytes(drawn), (environment.clock)().0);
-        Ok(Self::begin_run(file, secret.revision_key().derive_key("disk marks"), marks, run, at_ms))
+        Ok(Self::begin_run(
+            file,
+            secret.revision_key().derive_key("disk marks"),
+            watermarks,
+            run,
+            at_ms,
+        ))
     }
 
     fn begin_run(
         file: PathBuf,
         key: SecretKey,
-        mut marks: DiskMarks,
+        mut watermarks: DiskMarks,
         run: u64,
         at_ms: i64,
     ) -> Self {
-        let last = marks.own.clone().unwrap_or(DiskMark { series: run, ..DiskMark::default() });
-        marks.former_runs.splice(..0, marks.own.clone());
-        marks.former_runs.truncate(FORMER_RUNS_MAX);
-        Self { file, key, start: DiskMark { run, at_ms, ..last }, marks: Mutex::new(marks) }
+        let last =
+            watermarks.own.clone().unwrap_or(DiskMark { series: run, ..DiskMark::default() });
+        watermarks.former_runs.splice(..0, watermarks.own.clone());
+        watermarks.former_runs.truncate(FORMER_RUNS_MAX);
+        Self {
+            file,
+            key,
+            start: DiskMark { run, at_ms, ..last },
+            watermarks: Mutex::new(watermarks),
+        }
     }
 
-    fn compute_mac(&self, mark: &DiskMark) -> Vec<u8> {
-        self.key.compute_mac_128(&[&DiskMark { mac: Vec::new(), ..*mark }.encode_to_vec()]).into()
+    fn compute_mac(&self, watermark: &DiskMark) -> Vec<u8> {
+        self.key
+            .compute_mac_128(&[&DiskMark { mac: Vec::new(), ..*watermark }.encode_to_vec()])
+            .into()
     }
 
-    /// Returns the hello with the marks that a peer gets.
-    pub(crate) fn add_marks(&self, peer: &NodeId, hello: Hello) -> Hello {
-        let marks = self.marks.lock();
+    /// Returns the hello with the watermarks that a peer gets.
+    pub(crate) fn add_watermarks(&self, peer: &NodeId, hello: Hello) -> Hello {
+        let watermarks = self.watermarks.lock();
         Hello {
-            disk_mark: marks.own.as_ref().map(DiskMark::encode_to_vec).unwrap_or_default(),
-            heard_marks: marks
+            disk_mark: watermarks.own.as_ref().map(DiskMark::encode_to_vec).unwrap_or_default(),
+            heard_marks: watermarks
                 .peers
                 .get(&peer.to_string())
                 .map(PeerMarks::encode_to_vec)
@@ -99,55 +113,59 @@ impl DiskHistory {
     pub(crate) fn is_doubted_by(&self, hello: Option<&Hello>) -> bool {
         let Some(hello) = hello else { return self.start.count > 0 };
         let heard = PeerMarks::decode(hello.heard_marks.as_slice()).unwrap_or_default();
-        // A mark from after the start is this run's own, or that of a clone.
-        heard.latest.iter().chain(&heard.of_former_run).any(|mark| {
-            mark.series == self.start.series
-                && mark.run != self.start.run
-                && mark.count > self.find_last_count(mark.run)
-                && mark.at_ms < self.start.at_ms
-                && mark.mac == self.compute_mac(mark)
+        // A watermark from after the start is this run's own, or that of a clone.
+        heard.latest.iter().chain(&heard.of_former_run).any(|watermark| {
+            watermark.series == self.start.series
+                && watermark.run != self.start.run
+                && watermark.count > self.find_last_count(watermark.run)
+                && watermark.at_ms < self.start.at_ms
+                && watermark.mac == self.compute_mac(watermark)
         })
     }
 
     /// Returns how far a run has come on this disk. For an unknown run, that is how far the disk had come.
     fn find_last_count(&self, run: u64) -> u64 {
-        let marks = self.marks.lock();
-        marks.former_runs.iter().find(|last| last.run == run).unwrap_or(&self.start).count
+        let watermarks = self.watermarks.lock();
+        watermarks.former_runs.iter().find(|last| last.run == run).unwrap_or(&self.start).count
     }
 
-    /// Keeps the last mark of a peer's former run too. An older disk's first hello must not displace it.
-    fn remember_mark(&self, peer: &NodeId, hello: &Hello) {
-        let mark = DiskMark::decode(hello.disk_mark.as_slice()).ok();
-        let Some(mark) = mark.filter(|it| it.count > 0 && it.encoded_len() <= MARK_BYTES_MAX)
+    /// Keeps the last watermark of a peer's former run too. An older disk's first hello must not displace it.
+    fn remember_watermark(&self, peer: &NodeId, hello: &Hello) {
+        let watermark = DiskMark::decode(hello.disk_mark.as_slice()).ok();
+        let Some(watermark) =
+            watermark.filter(|it| it.count > 0 && it.encoded_len() <= WATERMARK_BYTES_MAX)
         else {
             return;
         };
-        let mut marks = self.marks.lock();
-        let heard = marks.peers.entry(peer.to_string()).or_default();
-        if let Some(former) = heard.latest.take().filter(|former| former.run != mark.run) {
+        let mut watermarks = self.watermarks.lock();
+        let heard = watermarks.peers.entry(peer.to_string()).or_default();
+        if let Some(former) = heard.latest.take().filter(|former| former.run != watermark.run) {
             let is_ahead =
                 |kept: &DiskMark| kept.series == former.series && kept.count > former.count;
             heard.of_former_run = heard.of_former_run.take().filter(is_ahead).or(Some(former));
         }
-        heard.latest = Some(mark);
+        heard.latest = Some(watermark);
     }
 
     /// Returns the file's next content.
-    fn advance_mark(&self, at_ms: i64) -> DiskMarks {
-        let marks = self.marks.lock().clone();
-        let count = marks.own.as_ref().map_or(0, |own| own.count) + 1;
-        let mark = DiskMark { count, at_ms, ..self.start.clone() };
-        DiskMarks { own: Some(DiskMark { mac: self.compute_mac(&mark), ..mark }), ..marks }
+    fn advance_watermark(&self, at_ms: i64) -> DiskMarks {
+        let watermarks = self.watermarks.lock().clone();
+        let count = watermarks.own.as_ref().map_or(0, |own| own.count) + 1;
+        let watermark = DiskMark { count, at_ms, ..self.start.clone() };
+        DiskMarks {
+            own: Some(DiskMark { mac: self.compute_mac(&watermark), ..watermark }),
+            ..watermarks
+        }
     }
 
-    /// Returns whether the disk has taken the marks. A full one has a warning of its own.
-    async fn write_marks(&self, marks: &DiskMarks, environment: &Environment) -> bool {
-        let (file, bytes) = (self.file.clone(), marks.encode_to_vec());
+    /// Returns whether the disk has taken the watermarks. A full one has a warning of its own.
+    async fn write_watermarks(&self, watermarks: &DiskMarks, environment: &Environment) -> bool {
+        let (file, bytes) = (self.file.clone(), watermarks.encode_to_vec());
         matches!(environment.offload.call(move || write_checked(&file, &bytes)).await, Ok(Ok(())))
     }
 
-    /// Advances the mark, and ends the node if its disk is an older one.
-    pub(crate) async fn maintain_marks(
+    /// Advances the watermark, and ends the node if its disk is an older one.
+    pub(crate) async fn maintain_watermarks(
         self: Arc<Self>,
         statuses: Arc<PeerStatuses>,
         environment: Environment,
@@ -158,25 +176,25 @@ impl DiskHistory {
             let doubting =
                 statuses.select_peers(|hello| self.is_doubted_by(Some(hello)).then_some(()));
             if !doubting.is_empty() {
-                let outdated = DiskMarks { is_outdated: true, ..self.marks.lock().clone() };
-                self.write_marks(&outdated, &environment).await;
+                let outdated = DiskMarks { is_outdated: true, ..self.watermarks.lock().clone() };
+                self.write_watermarks(&outdated, &environment).await;
                 return tasks.report_fatal_error(
                     "disk",
                     StartError::OlderDisk(self.file.clone()).to_string(),
                 );
             }
             for ((), peer) in statuses.select_peers(|_| Some(())) {
-                statuses.read_hello(&peer, |hello, _| self.remember_mark(&peer, hello));
+                statuses.read_hello(&peer, |hello, _| self.remember_watermark(&peer, hello));
             }
             if Instant::now() >= due_at {
-                // Peers hear of a mark only once it is on the disk.
-                let next = self.advance_mark((environment.clock)().0);
-                if self.write_marks(&next, &environment).await {
-                    self.marks.lock().own = next.own;
+                // Peers hear of a watermark only once it is on the disk.
+                let next = self.advance_watermark((environment.clock)().0);
+                if self.write_watermarks(&next, &environment).await {
+                    self.watermarks.lock().own = next.own;
                 }
-                due_at = Instant::now() + MARK_INTERVAL;
+                due_at = Instant::now() + WATERMARK_INTERVAL;
             }
-            sleep(if began.elapsed() < MARK_INTERVAL {
+            sleep(if began.elapsed() < WATERMARK_INTERVAL {
                 FIRST_LOOK_INTERVAL
             } else {
                 LOOK_INTERVAL
@@ -201,16 +219,18 @@ mod tests {
         )
     }
 
-    /// Advances a node's mark, and tells the witness. Returns the node's disk.
+    /// Advances a node's watermark, and tells the witness. Returns the node's disk.
     fn run_for_a_while(node: &DiskHistory, witness: &DiskHistory) -> DiskMarks {
-        let (name, disk) = ("eu/a".parse().unwrap(), node.advance_mark(node.start.at_ms + 1));
-        node.marks.lock().own.clone_from(&disk.own);
-        witness.remember_mark(&name, &node.add_marks(&name, Hello::default()));
+        let (name, disk) = ("eu/a".parse().unwrap(), node.advance_watermark(node.start.at_ms + 1));
+        node.watermarks.lock().own.clone_from(&disk.own);
+        witness.remember_watermark(&name, &node.add_watermarks(&name, Hello::default()));
         disk
     }
 
     fn is_doubted(node: &DiskHistory, witness: &DiskHistory) -> bool {
-        node.is_doubted_by(Some(&witness.add_marks(&"eu/a".parse().unwrap(), Hello::default())))
+        node.is_doubted_by(Some(
+            &witness.add_watermarks(&"eu/a".parse().unwrap(), Hello::default()),
+        ))
     }
 
     #[test]
