@@ -166,16 +166,16 @@ async fn foreign_messages(cluster: &Cluster) {
         let refused = register(cluster, &peer, node, domain).await;
         assert_eq!(refused.kind(), ErrorKind::Refused, "{node} of {domain}: {refused}");
     }
-    foreign_handovers(cluster, &peer).await;
+    foreign_migrations(cluster, &peer).await;
 }
 
 /// Checks that a traveler's token fetches nothing, and that a new home gets no history beyond the old one's reach.
-async fn foreign_handovers(cluster: &Cluster, peer: &UntrustedPeer) {
+async fn foreign_migrations(cluster: &Cluster, peer: &UntrustedPeer) {
     let link = peer.mesh.get_or_dial(&name("eu-west-1")).await.unwrap();
-    let (handover, history, not_home) =
+    let (migration, history, not_home) =
         (RpcMethod::UserHandover, RpcMethod::UserHistory, "not this person's home");
     for (home, method, reason) in [
-        ("EU-DE", handover, not_home),
+        ("EU-DE", migration, not_home),
         ("IN", history, not_home),
         ("US", history, "no history may go"),
     ] {

@@ -1,4 +1,4 @@
-//! The orders about stored data: expiry, the handover of decisions, and the backup.
+//! The orders about stored data: expiry, the copy of a decision log, and the backup.
 
 use bailiwick_core::ids::NodeId;
 use bailiwick_proto::edge::BackupOrder;

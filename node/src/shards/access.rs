@@ -7,8 +7,8 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
 use bailiwick_node_cluster::replication::{
-    CommittedCommand, GroupError, HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, RaftGroup,
-    forward_command, require_log_version,
+    CommittedCommand, GroupError, LEADER_TRANSFER_POLL_INTERVAL, LEADER_TRANSFER_WAIT_MAX,
+    RaftGroup, forward_command, require_log_version,
 };
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{RowReader, prefix_to_end, touch_rows};
@@ -206,11 +206,11 @@ impl GroupAccess {
             };
             // No leader means that nothing was done.
             if !matches!(proposed, Err(GroupError::NoLeader { .. }))
-                || began.elapsed() > HANDOVER_WAIT_MAX.min(within * 3 / 4)
+                || began.elapsed() > LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4)
             {
                 return proposed.inspect(|done| self.holders.note_index(done.log_index));
             }
-            sleep(HANDOVER_POLL_INTERVAL).await;
+            sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
             let answer = Box::pin(self.holders.fetch(RowsRequest::default(), READ_TIMEOUT)).await?;
             leader = answer.leader.parse().ok();
         }

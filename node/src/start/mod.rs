@@ -229,11 +229,11 @@ impl NodeCore {
         machine.is_stopping.store(true, Ordering::Relaxed);
         greeting::greet_peers(&self.components, &self.running.hello_builder, |_| true).await;
         let view = &control.view();
-        let handovers = self.groups().iter().map(|group| async move {
+        let transfers = self.groups().iter().map(|group| async move {
             group.finish_candidacy().await;
             group.hand_over(peer_statuses, |heir| !view.should_rest(heir)).await;
         });
-        join_all(Vec::from_iter(handovers)).await;
+        join_all(Vec::from_iter(transfers)).await;
     }
 }
 

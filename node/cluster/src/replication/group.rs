@@ -31,9 +31,9 @@ use super::wire;
 /// The version of the messages between members.
 pub(super) const FORMAT: u32 = 1;
 /// The longest wait for the next leader, when the last one has just handed over.
-pub const HANDOVER_WAIT_MAX: Duration = Duration::from_millis(400);
+pub const LEADER_TRANSFER_WAIT_MAX: Duration = Duration::from_millis(400);
 /// The pause between two looks for that leader.
-pub const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub const LEADER_TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The reason why a group did not take a command or answer a read.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -235,7 +235,7 @@ impl RaftGroup {
                 }
             }
         };
-        self.outlast_handover(within, attempt).await
+        self.outlast_leader_transfer(within, attempt).await
     }
 
     /// Notes that the leader has just sent something.
@@ -254,19 +254,19 @@ impl RaftGroup {
     }
 
     /// Repeats an attempt that found no leader, if there was one a moment ago. No leader means that nothing was done.
-    pub(super) async fn outlast_handover<T, F: Future<Output = Result<T, GroupError>>>(
+    pub(super) async fn outlast_leader_transfer<T, F: Future<Output = Result<T, GroupError>>>(
         &self,
         within: Duration,
         attempt: impl Fn(Duration) -> F,
     ) -> Result<T, GroupError> {
-        let (began, patience) = (Instant::now(), HANDOVER_WAIT_MAX.min(within * 3 / 4));
+        let (began, patience) = (Instant::now(), LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4));
         loop {
             // On the heap, since every request's future would otherwise carry a whole call to a peer.
             match Box::pin(attempt(within.saturating_sub(began.elapsed()))).await {
                 Err(GroupError::NoLeader { .. })
                     if began.elapsed() < patience && self.has_live_leader() =>
                 {
-                    sleep(HANDOVER_POLL_INTERVAL).await;
+                    sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
                 }
                 done => return done,
             }

@@ -5,9 +5,9 @@ mod control_client;
 mod freshness;
 mod group;
 mod groups;
-mod handover;
 mod hello;
 mod lag;
+mod leader_transfer;
 mod membership;
 mod pulse;
 mod reads;
@@ -18,7 +18,9 @@ pub use clock_monitor::ClockMonitor;
 pub use control_client::ControlClient;
 pub(crate) use freshness::Moment;
 pub use group::{CommittedCommand, GroupError, ProposalCheck, RaftGroup};
-pub use group::{HANDOVER_POLL_INTERVAL, HANDOVER_WAIT_MAX, forward_command, require_log_version};
+pub use group::{
+    LEADER_TRANSFER_POLL_INTERVAL, LEADER_TRANSFER_WAIT_MAX, forward_command, require_log_version,
+};
 pub use groups::RaftGroups;
 pub use hello::exchange_hello;
 pub use hello::{HelloBuilder, PeerStatuses, run_hello_loop};

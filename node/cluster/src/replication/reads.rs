@@ -101,8 +101,9 @@ impl RaftGroup {
             format: FORMAT,
             age_ms_max: u32::try_from(age_max.as_millis()).unwrap_or_default(),
         };
-        let answer =
-            self.outlast_handover(within, |within| self.fetch_read_index(asked, within)).await?;
+        let answer = self
+            .outlast_leader_transfer(within, |within| self.fetch_read_index(asked, within))
+            .await?;
         self.wait_applied(answer.log_index, within).await?;
         if let Some(confirmed) = began.earlier_by(answer.age_ms) {
             self.freshness.confirm(confirmed);

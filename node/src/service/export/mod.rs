@@ -2,7 +2,7 @@
 
 mod decisions;
 mod guests;
-mod handover;
+mod log_copy;
 mod scan_queue;
 mod sealing;
 
@@ -14,7 +14,7 @@ use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
 pub(crate) use self::decisions::DecisionFinder;
-pub(super) use self::handover::PART_BYTES;
+pub(super) use self::log_copy::PART_BYTES;
 pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
 use bailiwick_node_users::read::{EventReader, TimePosition, has_rows};

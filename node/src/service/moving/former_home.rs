@@ -78,7 +78,7 @@ impl UserService {
                 self.record_new_home(&user, from.domain()).await?;
             }
         }
-        self.build_handover(&user, from.domain()).await
+        self.build_migration(&user, from.domain()).await
     }
 
     pub(in crate::service) async fn send_history(
@@ -124,7 +124,7 @@ impl UserService {
                 && read::has_traces(user.shard.group.reader(), &user.key)?;
         if had_user {
             if let Some(seen) = &request.fingerprint
-                && *seen != self.build_handover(&user, from.domain()).await?.fingerprint
+                && *seen != self.build_migration(&user, from.domain()).await?.fingerprint
             {
                 return Err(Failure::new(ErrorKind::Stale, "the data changed during the move"));
             }
@@ -133,7 +133,7 @@ impl UserService {
         Ok(FormerErasureAnswer { had_user })
     }
 
-    pub(super) async fn build_handover(
+    pub(super) async fn build_migration(
         &self,
         user: &LocalUser,
         new_home: &DomainId,
@@ -158,7 +158,7 @@ impl UserService {
             blocked_ms: at.0,
             ..Instruction::default()
         };
-        let handover = Handover {
+        let migration = Handover {
             fingerprint: Vec::new(),
             consent: record.consent.consent.to_string(),
             sensitive: record.consent.sensitive.to_string(),
@@ -175,7 +175,7 @@ impl UserService {
             ..Handover::default()
         };
         let interests = interests_to_page(record.interests).encode_to_vec();
-        let fingerprint = hash(&[&signals.to_le_bytes(), &handover.encode_to_vec(), &interests]);
+        let fingerprint = hash(&[&signals.to_le_bytes(), &migration.encode_to_vec(), &interests]);
         let child = record.facts.filter(StoredRequestFacts::is_minor).map(|facts| ChildAge {
             band: facts.age_band.to_string(),
             assurance: facts.age_assurance.to_string(),
@@ -183,7 +183,7 @@ impl UserService {
         });
         let is_account = self.users.read_known(user)?.is_account()
             || !self.users.read_merged(user).await?.guests.is_empty();
-        Ok(Handover { fingerprint: fingerprint.to_vec(), child, is_account, ..handover })
+        Ok(Handover { fingerprint: fingerprint.to_vec(), child, is_account, ..migration })
     }
 
     async fn has_guest_history(&self, account: &LocalUser) -> Result<bool, Failure> {

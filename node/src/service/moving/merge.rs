@@ -170,13 +170,13 @@ impl UserService {
         self.users.note_token_of_change(account.caller, &account.user).await;
         let link = self.link_parties(account, guest, guest_time).await?;
         self.move_complaints(&guest.user, &account.user, asked_at).await?;
-        let handover = self.build_handover(&guest.user, self.context.domain()).await?;
-        let moved = self.bring_history(account, guest, &handover).await?;
+        let migration = self.build_migration(&guest.user, self.context.domain()).await?;
+        let moved = self.bring_history(account, guest, &migration).await?;
         // The history must not count twice, as that of two people. A guest who is still active stays for the next merge.
         let is_erased = moved.events > 0
-            && !handover.has_open_complaint
-            && self.build_handover(&guest.user, self.context.domain()).await?.fingerprint
-                == handover.fingerprint;
+            && !migration.has_open_complaint
+            && self.build_migration(&guest.user, self.context.domain()).await?.fingerprint
+                == migration.fingerprint;
         let later = guest_time.plus_ms(1);
         if is_erased {
             let known = self.users.read_known(&guest.user)?;
@@ -189,18 +189,18 @@ impl UserService {
         self.users.note_facts(&guest.user, &guest.facts, later, true).await?;
         self.users.share_word(&guest.user).await?;
         let is_kept = !is_erased
-            && self.build_handover(&guest.user, self.context.domain()).await?.has_history;
+            && self.build_migration(&guest.user, self.context.domain()).await?.has_history;
         let left_behind = match (moved.left_behind.is_empty(), is_kept) {
             (false, true) => Some(KEPT),
             (false, false) => Some(DROPPED),
-            (true, _) => (is_erased && !handover.slices.is_empty()).then_some(SLICES_DROPPED),
+            (true, _) => (is_erased && !migration.slices.is_empty()).then_some(SLICES_DROPPED),
         };
         account.user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
         let consent = self.users.read_known(&account.user)?.choices;
         Ok(v1::MergeResponse {
             was_merged,
             events: moved.events,
-            blocked: u32::try_from(handover.blocks.len()).unwrap_or(u32::MAX),
+            blocked: u32::try_from(migration.blocks.len()).unwrap_or(u32::MAX),
             left_behind: left_behind.map(str::to_owned),
             consent: Some(self.consent_to_proto(account.caller, &account.user, &consent, None)),
         })
@@ -253,7 +253,7 @@ impl UserService {
         &self,
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
-        handover: &Handover,
+        migration: &Handover,
     ) -> Result<MovedHistory, Failure> {
         let attempt = UserMove {
             service: self,
@@ -265,17 +265,17 @@ impl UserService {
         };
         // The guest's slices abroad stand under the guest's own id.
         attempt
-            .adopt_blocks_and_slices(&Handover { slices: Vec::new(), ..handover.clone() })
+            .adopt_blocks_and_slices(&Handover { slices: Vec::new(), ..migration.clone() })
             .await?;
         let record = self.read_newest_record(&guest.user).await?;
-        if !handover.has_history {
+        if !migration.has_history {
             return Ok(MovedHistory::default());
         }
         let Some(record) = record else { return Ok(MovedHistory::default()) };
         let law = self.context.resolve_law(&guest.facts.home, &guest.facts.home);
         let decision = decide_with(&law, &guest.facts.to_request_facts(&record.consent));
         let source = HistorySource::Guest(&guest.user, &record.interests, &decision);
-        attempt.fetch_history(source, UnixMillis(handover.asked_ms)).await
+        attempt.fetch_history(source, UnixMillis(migration.asked_ms)).await
     }
 
     pub(super) async fn store_merge(

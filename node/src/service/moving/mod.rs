@@ -78,22 +78,22 @@ impl UserService {
                 .iter()
                 .map(|domain| attempt.client.call_domain::<rpc::UserHandover>(domain, &asked)),
         );
-        let (mut handovers, mut former_homes) = (Vec::new(), Vec::new());
-        for (domain, handover) in domains.iter().zip(join_all(calls).await) {
-            let Ok(handover) = handover else {
+        let (mut migrations, mut former_homes) = (Vec::new(), Vec::new());
+        for (domain, migration) in domains.iter().zip(join_all(calls).await) {
+            let Ok(migration) = migration else {
                 answer.unreachable.push(domain.to_string());
                 continue;
             };
-            former_homes.push(handover_to_known(&handover)?);
-            handovers.extend((!handover.fingerprint.is_empty()).then_some((domain, handover)));
+            former_homes.push(migration_to_known(&migration)?);
+            migrations.extend((!migration.fingerprint.is_empty()).then_some((domain, migration)));
         }
-        if let Some(home) = visited_from.filter(|home| handovers.iter().all(|(it, _)| *it != home))
+        if let Some(home) = visited_from.filter(|home| migrations.iter().all(|(it, _)| *it != home))
         {
             let words =
                 format!("this user lives in {home}: {RELEASE_ADVICE}, and name it in `from` here");
             return Err(Failure::new(ErrorKind::Refused, words));
         }
-        if handovers.is_empty() && !answer.unreachable.is_empty() {
+        if migrations.is_empty() && !answer.unreachable.is_empty() {
             let mend = match caller.require_token()?.server_key {
                 Some(_) => RELEASE_ADVICE,
                 None => "try again later",
@@ -106,13 +106,13 @@ impl UserService {
         }
         // INVARIANT: all instructions are stored before any history is, and before any former home erases.
         attempt.erased_at = attempt.adopt_choices(&former_homes).await.map_err(mark_half_done)?;
-        for (_, handover) in &handovers {
-            attempt.adopt_facts(handover).await.map_err(mark_half_done)?;
-            attempt.adopt_blocks_and_slices(handover).await.map_err(mark_half_done)?;
+        for (_, migration) in &migrations {
+            attempt.adopt_facts(migration).await.map_err(mark_half_done)?;
+            attempt.adopt_blocks_and_slices(migration).await.map_err(mark_half_done)?;
         }
         self.users.share_word(&attempt.user).await?;
-        for (domain, handover) in handovers {
-            let former = attempt.leave_home(domain, handover).await;
+        for (domain, migration) in migrations {
+            let former = attempt.leave_home(domain, migration).await;
             if !former.as_ref().is_ok_and(|former| former.erased) {
                 attempt.leave_rows_behind(domain).await.map_err(mark_half_done)?;
             }
@@ -213,10 +213,10 @@ impl UserMove<'_> {
     }
 
     /// Makes this domain the home of rows that it has, and stores a child's age and the mark of an account.
-    async fn adopt_facts(&self, handover: &Handover) -> Result<(), Failure> {
+    async fn adopt_facts(&self, migration: &Handover) -> Result<(), Failure> {
         let (service, asked_at) = (self.service, self.caller.asked_at);
         let stated = self.caller.facts_at_home(service.context.anonymous_service);
-        if let Some(child) = &handover.child {
+        if let Some(child) = &migration.child {
             let former = StoredRequestFacts {
                 age_band: child.band.parse().map_err(unreadable_answer)?,
                 age_assurance: child.assurance.parse().map_err(unreadable_answer)?,
@@ -225,7 +225,7 @@ impl UserMove<'_> {
             };
             service.users.note_facts(&self.user, &former, asked_at, true).await?;
         }
-        if handover.is_account
+        if migration.is_account
             && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
             service.store_merge(&self.user, MergedRow::default(), asked_at).await?;
@@ -233,16 +233,16 @@ impl UserMove<'_> {
         service.users.note_facts(&self.user, &stated, asked_at, false).await
     }
 
-    async fn adopt_blocks_and_slices(&self, handover: &Handover) -> Result<(), Failure> {
+    async fn adopt_blocks_and_slices(&self, migration: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
             own.blocked_ms == 0 || Some(UnixMillis(own.blocked_ms)) > self.erased_at
         };
-        let blocks = Vec::from_iter(handover.blocks.iter().filter(is_left).cloned());
+        let blocks = Vec::from_iter(migration.blocks.iter().filter(is_left).cloned());
         if self.service.events.store_foreign_instructions(self.caller, &blocks).await?.erased > 0 {
             return Err(Failure::new(ErrorKind::Stale, "this person was erased during the move"));
         }
-        for domain in &handover.slices {
+        for domain in &migration.slices {
             let domain: DomainId = domain.parse().map_err(unreadable_answer)?;
             if domain != *self.service.context.domain() {
                 self.service.record_slice(&self.user, &domain).await?;
@@ -263,18 +263,21 @@ impl UserMove<'_> {
     async fn leave_home(
         &self,
         domain: &DomainId,
-        handover: Handover,
+        migration: Handover,
     ) -> Result<v1::FormerHome, Failure> {
-        let mut moved = match (handover.has_history, handover.is_in_reach) {
+        let mut moved = match (migration.has_history, migration.is_in_reach) {
             (false, _) => MovedHistory::default(),
             (true, false) => MovedHistory { events: 0, left_behind: [BARRED].into() },
             (true, true) => {
-                self.fetch_history(HistorySource::FormerHome(domain), UnixMillis(handover.asked_ms))
-                    .await?
+                self.fetch_history(
+                    HistorySource::FormerHome(domain),
+                    UnixMillis(migration.asked_ms),
+                )
+                .await?
             }
         };
-        moved.left_behind.extend(handover.has_guest_history.then_some(GUESTS_STAY));
-        moved.left_behind.extend(handover.has_open_complaint.then_some(COMPLAINT_WAITS));
+        moved.left_behind.extend(migration.has_guest_history.then_some(GUESTS_STAY));
+        moved.left_behind.extend(migration.has_open_complaint.then_some(COMPLAINT_WAITS));
         let erased = self.erase_rest || moved.left_behind.is_empty();
         if erased {
             let asked = self.caller.asked_at;
@@ -286,7 +289,7 @@ impl UserMove<'_> {
                 asked_ms: asked.0,
             };
             let confirmed =
-                self.client.erase_former_home(domain, erasure, Some(handover.fingerprint)).await;
+                self.client.erase_former_home(domain, erasure, Some(migration.fingerprint)).await;
             confirmed.ok_or_else(|| unfinished_move(domain))?;
         }
         Ok(v1::FormerHome {
@@ -298,7 +301,7 @@ impl UserMove<'_> {
                 .domains
                 .get(domain)
                 .and_then(|found| found.edge_url.clone()),
-            blocked: u32::try_from(handover.blocks.len()).unwrap_or(u32::MAX),
+            blocked: u32::try_from(migration.blocks.len()).unwrap_or(u32::MAX),
             events: moved.events,
             left_behind: moved.left_behind.into_iter().map(String::from).collect(),
             erased,
@@ -307,12 +310,12 @@ impl UserMove<'_> {
     }
 }
 
-fn handover_to_known(handover: &Handover) -> Result<KnownUser, Failure> {
-    let erased_at = Some(UnixMillis(handover.erased_ms)).filter(|at| at.0 > 0);
-    if handover.fingerprint.is_empty() {
+fn migration_to_known(migration: &Handover) -> Result<KnownUser, Failure> {
+    let erased_at = Some(UnixMillis(migration.erased_ms)).filter(|at| at.0 > 0);
+    if migration.fingerprint.is_empty() {
         return Ok(KnownUser { erased_at, ..KnownUser::default() });
     }
-    let Handover { consent, sensitive, toggle, asked_ms, answered_ms, .. } = handover.clone();
+    let Handover { consent, sensitive, toggle, asked_ms, answered_ms, .. } = migration.clone();
     let row =
         ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, ..Default::default() };
     let choices = ConsentState::from_row(&row).map_err(unreadable_answer)?;

@@ -11,11 +11,11 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 
 use super::pulse::pulse_of;
-use super::{ClockMonitor, HANDOVER_WAIT_MAX, PeerStatuses, RaftGroup, wire};
+use super::{ClockMonitor, LEADER_TRANSFER_WAIT_MAX, PeerStatuses, RaftGroup, wire};
 use crate::replication::membership::bootstrap::log_version_of;
 
 /// The longest wait for the heir. After that, an election finds a leader.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl RaftGroup {
     /// Takes the group from a leader of release 0.1, which would stop without handing it over. Of the voters that
@@ -39,7 +39,7 @@ impl RaftGroup {
                 })
         });
         // With a shorter log than the leader's, this node would depose it and not win.
-        if first == Some(metrics.id) && self.read_barrier(HANDOVER_TIMEOUT).await.is_ok() {
+        if first == Some(metrics.id) && self.read_barrier(LEADER_TRANSFER_TIMEOUT).await.is_ok() {
             tracing::info!(group = %self.id(), "taking the lead from the former release");
             self.take_lead(metrics.vote).await;
         }
@@ -67,7 +67,8 @@ impl RaftGroup {
         let order = TransferLeaderRequest::<TypeConfig>::new(now.vote, leader_id, None);
         let (method, body) =
             (RpcMethod::Transfer, message_target::add_target(leader_id, &order.encode()));
-        let sent = wire::call_peer(&self.mesh, &leader, method, self.id(), body, HANDOVER_TIMEOUT);
+        let sent =
+            wire::call_peer(&self.mesh, &leader, method, self.id(), body, LEADER_TRANSFER_TIMEOUT);
         if let Err(error) = sent.await {
             tracing::warn!(group = %self.id(), %error, "the lead was not given back");
         }
@@ -75,7 +76,7 @@ impl RaftGroup {
 
     /// Waits briefly while this node stands for election. A leader may just have handed it the group.
     pub async fn finish_candidacy(&self) {
-        let waiting = self.raft().wait(Some(HANDOVER_WAIT_MAX));
+        let waiting = self.raft().wait(Some(LEADER_TRANSFER_WAIT_MAX));
         let _ = waiting.metrics(|now| !now.state.is_candidate(), "an election's end").await;
     }
 
@@ -103,7 +104,7 @@ impl RaftGroup {
             return;
         }
         // The writes that this node has begun get their answers once it has applied them.
-        let waiting = self.raft().wait(Some(HANDOVER_TIMEOUT));
+        let waiting = self.raft().wait(Some(LEADER_TRANSFER_TIMEOUT));
         let handed = waiting.metrics(
             |now| {
                 now.current_leader.is_some_and(|leader| leader != now.id)
