@@ -60,13 +60,17 @@ impl Ledger {
         if let Some(owner) = self.find_owner(place) {
             return require_own(signer, &owner, place.as_str());
         }
-        // The law of a place that nobody owns also holds in its parts and heirs, which somebody may own.
-        let is_heir = |file: &&PackFile| {
+        // The law of a place that nobody owns also holds in its parts and descendants, which somebody may own.
+        let is_descendant = |file: &&PackFile| {
             self.packs.list_ancestors(file).any(|ancestor| ancestor.pack() == place)
         };
-        let heirs =
-            self.packs.iter().map(|stored| &*stored.file).filter(is_heir).flat_map(list_codes);
-        let mut below = heirs.chain(self.claims.keys().filter(|part| part.is_within(place)));
+        let descendants = self
+            .packs
+            .iter()
+            .map(|stored| &*stored.file)
+            .filter(is_descendant)
+            .flat_map(list_codes);
+        let mut below = descendants.chain(self.claims.keys().filter(|part| part.is_within(place)));
         below.try_for_each(|part| {
             self.find_owner(part).map_or(Ok(()), |owner| require_own(signer, &owner, part.as_str()))
         })

@@ -81,8 +81,8 @@ impl DomainRecord {
     /// A refusal that names the setting that differs.
     pub fn check_successor(&self, new: &PutDomain) -> Result<(), LedgerRefusal> {
         let (fixed, found) = (u32::from(self.users_groups), new.users_groups);
-        let is_division = new.is_divided && found.is_multiple_of(fixed);
-        require(fixed == found || is_division, LedgerRefusal::OtherGroupCount { found, fixed })?;
+        let is_shard_split = new.is_divided && found.is_multiple_of(fixed);
+        require(fixed == found || is_shard_split, LedgerRefusal::OtherGroupCount { found, fixed })?;
         let words = "row.key is not the domain's: copy keys_dir from another node of the domain";
         let is_same_key = self.row_key_check.is_empty() || self.row_key_check == new.row_key_check;
         require(is_same_key, LedgerRefusal::Conflict(words.into()))

@@ -36,7 +36,7 @@ fn choose_name(args: &InviteArgs, roster: &MachineRoster) -> Result<NodeName, Op
 }
 
 /// Gives the domain's later invitations the number of groups that a restore is about to make.
-fn plan_division(settings: &Path, count: u32) -> Result<(), OperationError> {
+fn plan_shard_split(settings: &Path, count: u32) -> Result<(), OperationError> {
     let present = find_users_groups(&read_or_empty(settings)?).map_err(OperationError::refused)?;
     let present = present.map_or(USERS_GROUPS_DEFAULT.into(), toml::Spanned::into_inner);
     if !count.is_multiple_of(present) {
@@ -58,7 +58,7 @@ impl OperatorSession {
         let roster =
             if is_first { MachineRoster::default() } else { folder.read_roster(&folder.domain)? };
         if let Some(count) = args.restore_options.groups {
-            plan_division(&home.join(SETTINGS_FILE), count.into())?;
+            plan_shard_split(&home.join(SETTINGS_FILE), count.into())?;
         }
         let (settings, jwks) =
             (read_or_empty(&home.join(SETTINGS_FILE))?, read_or_empty(&home.join(JWKS_FILE))?);

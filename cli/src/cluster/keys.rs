@@ -47,12 +47,12 @@ impl OperatorSession {
         {
             return Ok(());
         }
-        let heir = survey
+        let successor = survey
             .statuses_in(self.domain())
             .find(|node| node.reachable && !is_leaving(&node.node));
-        let heir =
-            heir.ok_or_else(|| OperationError::refused("no other node can take the issuing key"))?;
-        self.appoint_issuer(&heir.node.parse().map_err(OperationError::refused)?).await?;
+        let successor = successor
+            .ok_or_else(|| OperationError::refused("no other node can take the issuing key"))?;
+        self.appoint_issuer(&successor.node.parse().map_err(OperationError::refused)?).await?;
         eprintln!(
             "The former issuing key still counts. End it with `bailiwick cluster revoke --former-issuers`."
         );

@@ -77,12 +77,12 @@ impl OperatorSession {
     /// Checks that the domain can do without a node. If that node has led, the others first need an election.
     async fn check_leave(&self, name: &NodeName) -> Result<(), OperationError> {
         let (domain, deadline) = (self.domain(), Instant::now() + STATEMENT_TIME_MAX);
-        let is_heir =
+        let is_successor =
             |node: &v1::NodeStatus| node.node != name.as_str() && node.ready && !node.draining;
         loop {
             let survey = self.fetch_report().await?;
             self.find_node(&survey, name)?;
-            if survey.statuses_in(domain).any(is_heir) {
+            if survey.statuses_in(domain).any(is_successor) {
                 return self.check_quorum_without(&survey, name);
             }
             if Instant::now() > deadline {

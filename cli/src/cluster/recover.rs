@@ -21,9 +21,9 @@ fn describe_loss(recovery: &GroupRecovery) -> String {
         || "before the quorum was lost".to_owned(),
         |ms| format!("in the last {} s", ms.div_ceil(1000)),
     );
-    let GroupRecovery { group, heir, last_index, .. } = recovery;
+    let GroupRecovery { group, successor, last_index, .. } = recovery;
     format!(
-        "{group} goes on with {heir}, from entry {last_index}. It may lose {content} that were acknowledged {since}."
+        "{group} goes on with {successor}, from entry {last_index}. It may lose {content} that were acknowledged {since}."
     )
 }
 
@@ -78,10 +78,10 @@ impl OperatorSession {
         // The groups that span domains come first, since the lost nodes are removed by a statement.
         let (wide, pinned): (Vec<_>, Vec<_>) =
             plans.iter().partition(|plan| !plan.group.starts_with("users-"));
-        if let Some(abroad) = wide.iter().find(|plan| plan.heir.domain != self.folder.domain) {
+        if let Some(abroad) = wide.iter().find(|plan| plan.successor.domain != self.folder.domain) {
             let words = format!(
                 "only the operator of {} can recover {}: ask for that first",
-                abroad.heir.domain, abroad.group
+                abroad.successor.domain, abroad.group
             );
             self.take_over_own(&survey, &wide, &lost, accepts_loss).await?;
             return Err(OperationError::refused(words));
@@ -117,13 +117,13 @@ impl OperatorSession {
         accepts_loss: bool,
     ) -> Result<(), OperationError> {
         for plan in
-            plans.iter().filter(|plan| accepts_loss && plan.heir.domain == self.folder.domain)
+            plans.iter().filter(|plan| accepts_loss && plan.successor.domain == self.folder.domain)
         {
             let order = TakeOver {
                 group: plan.group.clone(),
                 lost: lost.iter().map(ToString::to_string).collect(),
             };
-            self.apply_at(self.find_node(survey, &plan.heir.name)?, Action::TakeOver(order))
+            self.apply_at(self.find_node(survey, &plan.successor.name)?, Action::TakeOver(order))
                 .await?;
         }
         Ok(())

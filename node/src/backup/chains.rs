@@ -196,7 +196,7 @@ impl BackupWriter {
         Ok(snapshots)
     }
 
-    /// Does the same for the snapshots of a group's ancestors from before its division. They hold its users too.
+    /// Does the same for the snapshots of a group's ancestors from before its split. They hold its users too.
     pub(super) async fn list_inherited_snapshots(
         &self,
         group: &RaftGroup,

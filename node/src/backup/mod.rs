@@ -12,12 +12,12 @@
 
 mod bucket_state;
 mod chains;
-mod division;
 mod files;
 mod reader;
 mod recovery_point;
 mod restore;
 mod s3;
+mod shard_split;
 mod store;
 mod writer;
 

@@ -32,9 +32,9 @@ use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 
 use super::chains::chain_folder;
-use super::division::GroupLayout;
 use super::reader::{find_unbroken, format_time, open_with_keys};
 use super::recovery_point::RecoveryPoint;
+use super::shard_split::GroupLayout;
 use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
@@ -197,7 +197,8 @@ impl NodeRestore {
             let has_other_domains = !self.options.whole_cluster
                 && members.membership().nodes().any(|(_, it)| it.domain != self.identity.domain);
             if has_other_domains {
-                if self.layout.is_division() && reader.log_version() < LogVersion::DIVIDED_GROUPS {
+                if self.layout.is_shard_split() && reader.log_version() < LogVersion::DIVIDED_GROUPS
+                {
                     return Err(BackupError::other(
                         "--groups needs a backup from after `cluster finalize-upgrade` in all domains",
                     ));
@@ -222,21 +223,24 @@ impl NodeRestore {
                 (lineage.map_err(BackupError::other)?, jump_ahead(&opened.machine));
             let first = first_lineage.get_or_insert_with(|| lineage.clone());
             self.layout.check_lineage(first.as_ref(), lineage.as_ref())?;
-            if self.layout.is_division() {
+            if self.layout.is_shard_split() {
                 log_id.index = first_index;
                 let lineage = self.layout.extend_lineage(lineage, log_id.index);
-                let heirs = self.layout.divide_group(
+                let child_shards = self.layout.split_group(
                     &self.store,
                     &self.ring,
                     &self.secret,
                     group,
                     lineage,
                 )?;
-                for heir in &heirs {
-                    let opened = self.open_replica(heir, None)?;
-                    self.take_over(heir, opened, log_id).await.map_err(BackupError::other)?;
+                for child_shard in &child_shards {
+                    let opened = self.open_replica(child_shard, None)?;
+                    self.take_over(child_shard, opened, log_id)
+                        .await
+                        .map_err(BackupError::other)?;
                 }
-                self.report.push(format!("{group} is divided into {} groups.", heirs.len() + 1));
+                self.report
+                    .push(format!("{group} is divided into {} groups.", child_shards.len() + 1));
             }
             self.take_over(group, opened, log_id).await.map_err(BackupError::other)?;
         }
@@ -244,7 +248,7 @@ impl NodeRestore {
     }
 
     /// Returns the index at which the logs of all divided groups begin. So an index tells in any group's folder whether a
-    /// chain is from before the division.
+    /// chain is from before the split.
     async fn find_first_index(&self) -> Result<u64, BackupError> {
         let mut last_index = 0;
         for group in self.layout.list_stored() {
@@ -413,7 +417,7 @@ impl NodeRestore {
     ) -> std::io::Result<()> {
         let (mut version, raft_id) =
             (machine.reader().log_version(), self.store.data_dir().raft_id());
-        if self.layout.is_division() {
+        if self.layout.is_shard_split() {
             version = version.max(LogVersion::DIVIDED_GROUPS);
         }
         let member = GroupMember::new(self.identity.to_node_location(), version);

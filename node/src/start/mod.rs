@@ -222,8 +222,8 @@ impl NodeCore {
         self.running.flush_store().await;
     }
 
-    /// Hands over all groups that this node leads, for good. The peers hear of it first. An heir that then leads too
-    /// many would otherwise hand one back.
+    /// Hands over all groups that this node leads, for good. The peers hear of it first. A successor that then leads
+    /// too many would otherwise hand one back.
     pub async fn give_up_groups(&self) {
         let NodeComponents { control, peer_statuses, machine, .. } = &*self.components;
         machine.is_stopping.store(true, Ordering::Relaxed);
@@ -231,7 +231,7 @@ impl NodeCore {
         let view = &control.view();
         let transfers = self.groups().iter().map(|group| async move {
             group.finish_candidacy().await;
-            group.hand_over(peer_statuses, |heir| !view.should_rest(heir)).await;
+            group.hand_over(peer_statuses, |successor| !view.should_rest(successor)).await;
         });
         join_all(Vec::from_iter(transfers)).await;
     }

@@ -3,7 +3,7 @@
 //! ```text
 //! receiver:  opens an empty replica, and offers it in its hello; one group at a time
 //! leader:    adds it as a learner, makes it a voter, and removes the former holder
-//! giver:     asks the group whether it is still a member, and deletes its replica
+//! source:    asks the group whether it is still a member, and deletes its replica
 //! ```
 
 use std::collections::VecDeque;

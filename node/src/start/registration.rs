@@ -39,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// A member that can't catch up in this time may have been replaced, so it registers again.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-const DIVISION_WAIT_MAX: Duration = Duration::from_secs(20);
+const SHARD_SPLIT_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The statements that a node makes from its files.
 pub(super) struct NodeRegistration {
@@ -158,7 +158,7 @@ impl NodeRegistrar {
         let began = Instant::now();
         while let Err(failure) = self.state(Content::Settings(self.plan.settings.clone())).await {
             let may_wait = !has_state && failure.code == FailureCode::OtherGroupCount;
-            if !may_wait || began.elapsed() > DIVISION_WAIT_MAX {
+            if !may_wait || began.elapsed() > SHARD_SPLIT_WAIT_MAX {
                 return Err(failure.into());
             }
             tracing::warn!(%failure, "the node ends, unless a restore divides the groups now");

@@ -126,7 +126,9 @@ async fn a_node_that_stops_is_handed_no_group_until_it_has_started_again() {
         let Some(leader) = world.leader("control") else { return };
         let leader = world.components(leader);
         let group = leader.groups.get(&group).unwrap();
-        group.hand_over(&leader.peer_statuses, |heir| heir.name.as_str() == stopping).await;
+        group
+            .hand_over(&leader.peer_statuses, |successor| successor.name.as_str() == stopping)
+            .await;
     };
     let make_it_leader = async |world: &TestCluster| {
         while world.leader("control") != Some(stopping) {

@@ -13,7 +13,6 @@ pub(crate) mod commands;
 pub mod consent_receipt;
 pub mod crypto;
 pub mod decision_log;
-pub mod division;
 pub mod event_buffer;
 mod failures;
 #[cfg(feature = "fuzzing")]
@@ -24,6 +23,7 @@ mod popular;
 pub mod read;
 pub mod revision;
 mod rows;
+pub mod shard_split;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]

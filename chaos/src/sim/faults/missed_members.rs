@@ -28,16 +28,16 @@ impl SimCluster {
         found.ok_or_else(|| SimError::Component(format!("{node} does not run {group}")))
     }
 
-    /// Asks the leader of a group to hand it over, as soon as `heir` votes.
-    pub(super) async fn hand_over(&self, heir: &RaftGroup) -> Result<(), SimError> {
-        let id = *heir.raft().node_id();
+    /// Asks the leader of a group to hand it over, as soon as `successor` votes.
+    pub(super) async fn hand_over(&self, successor: &RaftGroup) -> Result<(), SimError> {
+        let id = *successor.raft().node_id();
         for _ in 0..POLLS_MAX {
-            if heir.read_index_locally(POLL_INTERVAL).await.is_ok() {
+            if successor.read_index_locally(POLL_INTERVAL).await.is_ok() {
                 return Ok(());
             }
-            let members = heir.raft().metrics().borrow_watched().membership_config.clone();
+            let members = successor.raft().metrics().borrow_watched().membership_config.clone();
             let mut replicas =
-                self.nodes.values().filter_map(|node| node.core()?.groups().get(heir.id()));
+                self.nodes.values().filter_map(|node| node.core()?.groups().get(successor.id()));
             if let Some(leader) =
                 replicas.find(|group| group.is_leader() && *group.raft().node_id() != id)
                 && members.membership().voter_ids().any(|voter| voter == id)
@@ -46,7 +46,7 @@ impl SimCluster {
             }
             sleep(POLL_INTERVAL).await;
         }
-        Err(SimError::Component(format!("{} is not handed over", heir.id())))
+        Err(SimError::Component(format!("{} is not handed over", successor.id())))
     }
 }
 
@@ -55,22 +55,23 @@ impl FaultInjector {
         if std::mem::replace(&mut self.wiped, true) {
             return self.go_rogue(cluster).await;
         }
-        let [follower, heir] = ["eu-west-3", "us-west-2"]
+        let [follower, successor] = ["eu-west-3", "us-west-2"]
             .map(|name| name.parse::<NodeName>().map_err(SimError::from_error));
-        let (follower, heir) = (follower?, heir?);
+        let (follower, successor) = (follower?, successor?);
         for other in cluster.nodes.keys() {
             cluster.links.cut(&follower, other);
             cluster.links.cut(other, &follower);
         }
-        self.cut_power(cluster, &heir, DataLoss::Everything).await?;
-        self.start_node(cluster, &heir).await?;
-        let leading = cluster.find_group(heir.as_str(), &GroupId::Control)?;
+        self.cut_power(cluster, &successor, DataLoss::Everything).await?;
+        self.start_node(cluster, &successor).await?;
+        let leading = cluster.find_group(successor.as_str(), &GroupId::Control)?;
         cluster.hand_over(&leading).await?;
         cluster.links.heal();
         let following = cluster.find_group(follower.as_str(), &GroupId::Control)?;
         let index = leading.reader().applied_state().applied_index();
         if following.wait_applied(index, Duration::from_secs(20)).await.is_err() {
-            self.observer.record_violation("heals", format!("{follower} does not follow {heir}"));
+            self.observer
+                .record_violation("heals", format!("{follower} does not follow {successor}"));
         }
         Ok(())
     }

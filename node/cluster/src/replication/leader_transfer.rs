@@ -14,7 +14,7 @@ use super::pulse::pulse_of;
 use super::{ClockMonitor, LEADER_TRANSFER_WAIT_MAX, PeerStatuses, RaftGroup, wire};
 use crate::replication::membership::bootstrap::log_version_of;
 
-/// The longest wait for the heir. After that, an election finds a leader.
+/// The longest wait for the successor. After that, an election finds a leader.
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl RaftGroup {
@@ -98,9 +98,9 @@ impl RaftGroup {
             })
         });
         let matched = fit.filter_map(|id| Some((*replication.get(&id)?.as_ref()?, id)));
-        let Some((_, heir)) = matched.max() else { return };
+        let Some((_, successor)) = matched.max() else { return };
         tracing::info!(group = %self.id(), "handing over");
-        if self.raft().trigger().transfer_leader(heir).await.is_err() {
+        if self.raft().trigger().transfer_leader(successor).await.is_err() {
             return;
         }
         // The writes that this node has begun get their answers once it has applied them.

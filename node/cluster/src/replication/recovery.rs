@@ -28,10 +28,10 @@ pub struct GroupRecovery {
     /// The group.
     pub group: String,
     /// The survivor with the longest log.
-    pub heir: NodeId,
+    pub successor: NodeId,
     /// The last entry that is kept.
     pub last_index: u64,
-    /// The time since the heir was last known to hold everything. `None` if it has restarted since.
+    /// The time since the successor was last known to hold everything. `None` if it has restarted since.
     pub staleness_ms: Option<u64>,
 }
 
@@ -41,7 +41,7 @@ pub enum RecoveryRefusal {
     /// A member that is named as lost runs.
     #[error("{0} answers, so it is not lost")]
     Alive(NodeId),
-    /// A silent member might have a longer log than the heir.
+    /// A silent member might have a longer log than the successor.
     #[error("{0} does not answer: start it, or name it as lost too")]
     Silent(NodeId),
 }
@@ -63,7 +63,7 @@ pub fn plan_recovery(
     }
     let [votes_gone, votes_left] = [&gone, &left]
         .map(|members| members.iter().filter(|(_, member)| member.role == "voter").count());
-    // During a change, the lost nodes may be the majority of the former voters. The heir sees whether they are.
+    // During a change, the lost nodes may be the majority of the former voters. The successor sees whether they are.
     if votes_gone == 0 || votes_left > votes_gone && !group.changing {
         return Ok(None);
     }
@@ -71,9 +71,9 @@ pub fn plan_recovery(
         return Err(RecoveryRefusal::Silent(node.clone()));
     }
     let longest = left.into_iter().max_by_key(|(_, member)| (member.last_term, member.last_index));
-    Ok(longest.map(|(heir, member)| GroupRecovery {
+    Ok(longest.map(|(successor, member)| GroupRecovery {
         group: group.group.clone(),
-        heir,
+        successor,
         last_index: member.last_index(),
         staleness_ms: member.staleness_ms,
     }))
@@ -141,7 +141,7 @@ mod tests {
         let group = v1::GroupStatus { members: members.collect(), ..Default::default() };
         let lost = lost.split(' ').map(|name| format!("eu/{name}").parse().unwrap()).collect();
         let planned = plan_recovery(&group, &lost).map_err(|refusal| refusal.to_string())?;
-        Ok(planned.map(|recovery| recovery.heir.to_string()))
+        Ok(planned.map(|recovery| recovery.successor.to_string()))
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl EventService {
         u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default()
     }
 
-    /// Returns the number of the group that has the deduplication hashes and the revenue of a list. A division leaves
+    /// Returns the number of the group that has the deduplication hashes and the revenue of a list. A split leaves
     /// both with the parent, so a refund must find its purchase by the number of groups on the list's day.
     pub(super) fn choose_group(&self, id: &[u8; 16], label: &ListLabel) -> usize {
         let ledger = self.context.policy.read_ledger();

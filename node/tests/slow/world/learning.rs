@@ -120,13 +120,13 @@ impl TestCluster {
 
     /// Lets a node of another domain claim the run. No node stops.
     pub async fn depose(&self, coordinator: &str) {
-        let heir =
+        let successor =
             ["in-south-1", "us-east-1"].into_iter().find(|name| *name != coordinator).unwrap();
         // The coordinator's own claim may come in between.
         for _ in 0..20 {
-            let LearningRun { run, claims, .. } = self.run(heir).unwrap();
+            let LearningRun { run, claims, .. } = self.run(successor).unwrap();
             if self
-                .components(heir)
+                .components(successor)
                 .learning
                 .propose_action(Action::Claim(ClaimRun { run, claims }))
                 .await
@@ -135,7 +135,7 @@ impl TestCluster {
                 return;
             }
         }
-        panic!("the run can't be claimed: {:?}", self.run(heir));
+        panic!("the run can't be claimed: {:?}", self.run(successor));
     }
 
     pub async fn release(&self, name: &str, model: &v1::LearnedModel) -> Result<(), tonic::Status> {

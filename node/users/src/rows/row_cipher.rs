@@ -148,14 +148,14 @@ impl RowCipher {
         self.key_ring.unwrap_key(wrapped, &self.day_context(day))
     }
 
-    /// Wraps a key of this group for `heir`. `context_of` returns the key's context in either group.
+    /// Wraps a key of this group for `child_shard`. `context_of` returns the key's context in either group.
     pub(crate) fn rewrap_key(
         &self,
-        heir: &Self,
+        child_shard: &Self,
         wrapped: &WrappedKey,
         context_of: impl Fn(&Self) -> SealContext,
     ) -> Result<WrappedKey, SealError> {
-        self.key_ring.rewrap_key(wrapped, &context_of(self), &context_of(heir))
+        self.key_ring.rewrap_key(wrapped, &context_of(self), &context_of(child_shard))
     }
 
     /// Returns the wrapped key in a key row.

@@ -5,8 +5,8 @@ use bailiwick_proto::store::{ChangeOrigin, DecisionFacts, JointBuyers, LineageRo
 use super::anonymous_events::aggregate;
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
-use crate::division::{DividedPage, GroupDivision};
 use crate::read::{count_erased_since, read_counts, read_erasure, read_lineage};
+use crate::shard_split::{ShardSplit, SplitPage};
 use crate::testing::{test_cipher, test_secret};
 
 const GROUPS: u16 = 3;
@@ -32,16 +32,18 @@ fn divide_with(parent: UsersReplica, cipher_of: fn(&str) -> Arc<RowCipher>) -> V
         former_groups: vec![1],
         first_index: 1 << 24,
     };
-    let mut division = GroupDivision::new(&cipher, &secret, lineage.clone());
-    let open_heir = |number| UsersReplica::with_cipher(cipher_of(&format!("users-eu-{number}")));
-    let mut groups =
-        Vec::from_iter([parent].into_iter().chain(division.list_heirs().map(open_heir)));
-    while division.is_unfinished() {
-        let mut page = DividedPage::new();
-        groups[0].group.edit_rows(|view| page = division.take_page(view));
+    let mut shard_split = ShardSplit::new(&cipher, &secret, lineage.clone());
+    let open_child_shard =
+        |number| UsersReplica::with_cipher(cipher_of(&format!("users-eu-{number}")));
+    let mut groups = Vec::from_iter(
+        [parent].into_iter().chain(shard_split.list_child_shards().map(open_child_shard)),
+    );
+    while shard_split.is_unfinished() {
+        let mut page = SplitPage::new();
+        groups[0].group.edit_rows(|view| page = shard_split.take_page(view));
         for (number, rows) in page {
             let UsersReplica { group, cipher, .. } = &mut groups[usize::from(number)];
-            group.edit_rows(|view| division.give_rows(rows, cipher, view));
+            group.edit_rows(|view| shard_split.give_rows(rows, cipher, view));
         }
     }
     for replica in &mut groups {

@@ -87,7 +87,7 @@ impl MembershipKeeper {
     async fn take_step(&self, group: &RaftGroup) {
         let view = self.control.view();
         if view.should_rest(&self.own.node_id()) && !is_planted(Mutant::LeadWhileDrained) {
-            group.hand_over(&self.statuses, |heir| !view.should_rest(heir)).await;
+            group.hand_over(&self.statuses, |successor| !view.should_rest(successor)).await;
         }
         let (membership, caught_up) = (current_membership(group), caught_up_members(group));
         let is_spread = group.id().pinned_to().is_some()
@@ -112,17 +112,17 @@ impl MembershipKeeper {
     ) {
         let (holders, own) = (plan.holders_of(group.id()), self.own.node_id());
         let leads = self.groups.users_groups().filter(|group| group.is_leader()).count();
-        let heirs = match plan.is_holder(group.id(), &own) {
+        let successors = match plan.is_holder(group.id(), &own) {
             true if leads <= plan.leads_max => return,
             true => holders.get(..1).unwrap_or_default(),
             false => holders,
         };
         let view = self.control.view();
-        let is_fit = |heir: &NodeId| {
-            heirs.iter().any(|site| site.node_id() == *heir)
-                && wanted.nodes.get(heir).is_some_and(|node| caught_up.contains(&node.raft_id))
-                && self.clock.is_peer_right(heir)
-                && !view.should_rest(heir)
+        let is_fit = |successor: &NodeId| {
+            successors.iter().any(|site| site.node_id() == *successor)
+                && wanted.nodes.get(successor).is_some_and(|node| caught_up.contains(&node.raft_id))
+                && self.clock.is_peer_right(successor)
+                && !view.should_rest(successor)
         };
         group.hand_over(&self.statuses, is_fit).await;
     }

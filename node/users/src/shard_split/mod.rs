@@ -1,10 +1,10 @@
 //! Divides a users group into several, offline, for `restore --groups`.
 //!
 //! A user's group is the slot modulo the number of groups. With a multiple of that number, each new group has one
-//! parent. The parent keeps its own number and its share of the users, and gives the others to its heirs.
+//! parent. The parent keeps its own number and its share of the users, and gives the others to its child shards.
 //!
 //! ```text
-//! parent ── GroupDivision::take_page ──> InheritedRows ── GroupDivision::give_rows ──> heir
+//! parent ── ShardSplit::take_page ──> InheritedRows ── ShardSplit::give_rows ──> child shard
 //! ```
 
 mod inheritance;
@@ -31,7 +31,7 @@ use crate::rows::schema::UsersRowKind;
 /// The rows of one kind that a page has. A key row brings all rows of its user along.
 const ROWS_PER_PAGE: usize = 256;
 
-/// The place of a kind of row after a division.
+/// The place of a kind of row after a split.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RowFate {
     /// The row takes all erasable rows of its user to the user's group.
@@ -54,8 +54,8 @@ fn choose_fate(kind: UsersRowKind) -> RowFate {
         Kind::Key => RowFate::LeadsUser,
         Kind::Tombstone | Kind::Case => RowFate::FollowsUser,
         Kind::Erasure => RowFate::FollowsTombstone,
-        // A deduplication hash names no user. Without it, an heir would take a repeated or an erased event for a new
-        // one.
+        // A deduplication hash names no user. Without it, a child shard would take a repeated or an erased event for a
+        // new one.
         Kind::Salt | Kind::DedupHash | Kind::Scan => RowFate::Shared,
         Kind::Counter | Kind::Pair | Kind::KindCounter => RowFate::SetAside,
         Kind::Consent
@@ -88,11 +88,11 @@ struct ErasureMoment {
     erased_ms: i64,
 }
 
-/// The rows of one page, by the number of the heir that gets them.
-pub type DividedPage = BTreeMap<u16, InheritedRows>;
+/// The rows of one page, by the number of the child shard that gets them.
+pub type SplitPage = BTreeMap<u16, InheritedRows>;
 
-/// The division of one group. A missing epoch key halts the view that it works on.
-pub struct GroupDivision<'a> {
+/// The split of one group. A missing epoch key halts the view that it works on.
+pub struct ShardSplit<'a> {
     parent: &'a RowCipher,
     secret: &'a DomainSecret,
     lineage: LineageRow,
@@ -103,8 +103,8 @@ pub struct GroupDivision<'a> {
     erasure_groups: BTreeMap<ErasureMoment, u16>,
 }
 
-impl<'a> GroupDivision<'a> {
-    /// Begins the division after which the parent and its heirs have this lineage.
+impl<'a> ShardSplit<'a> {
+    /// Begins the split after which the parent and its child shards have this lineage.
     #[must_use]
     pub fn new(parent: &'a RowCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
         let kinds = UsersRowKind::ALL.into_iter().rev();
@@ -112,8 +112,8 @@ impl<'a> GroupDivision<'a> {
         Self { parent, secret, lineage, kinds, last_key: None, erasure_groups: BTreeMap::new() }
     }
 
-    /// Returns the numbers of the parent's heirs.
-    pub fn list_heirs(&self) -> impl Iterator<Item = u16> + use<> {
+    /// Returns the numbers of the parent's child shards.
+    pub fn list_child_shards(&self) -> impl Iterator<Item = u16> + use<> {
         let step = self.lineage.former_groups.last().map_or(1, |count| *count as usize);
         (self.parent_number()..self.lineage.groups as u16).step_by(step).skip(1)
     }
@@ -124,9 +124,10 @@ impl<'a> GroupDivision<'a> {
         !self.kinds.is_empty()
     }
 
-    /// Takes the next rows that leave the parent out of its view. With the last ones, each heir has had a page.
-    pub fn take_page(&mut self, view: &mut StateView<'_>) -> DividedPage {
-        let mut page = DividedPage::from_iter(self.list_heirs().map(|it| (it, Default::default())));
+    /// Takes the next rows that leave the parent out of its view. With the last ones, each child shard has had a page.
+    pub fn take_page(&mut self, view: &mut StateView<'_>) -> SplitPage {
+        let mut page =
+            SplitPage::from_iter(self.list_child_shards().map(|it| (it, Default::default())));
         let Some(kind) = self.kinds.last().copied() else { return page };
         let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), ROWS_PER_PAGE);
         self.last_key = rows.get(ROWS_PER_PAGE - 1).map(|row| row.key.clone());
@@ -141,20 +142,20 @@ impl<'a> GroupDivision<'a> {
             let key = UsersRowKind::Lineage.prefix();
             let row =
                 KeyValue { key: key.clone().into(), value: self.lineage.encode_to_vec().into() };
-            page.values_mut().for_each(|heir| heir.rows.push(row.clone()));
+            page.values_mut().for_each(|child_shard| child_shard.rows.push(row.clone()));
             write_batch(parent, view, at, |batch| batch.put_plain(key, &self.lineage));
         }
         page
     }
 
-    /// Puts rows of the parent into the view of an heir.
+    /// Puts rows of the parent into the view of a child shard.
     pub fn give_rows(
         &self,
         inheritance: InheritedRows,
-        heir: &RowCipher,
+        child_shard: &RowCipher,
         view: &mut StateView<'_>,
     ) {
-        inheritance.put_into(view, self.parent, heir, self.first_position());
+        inheritance.put_into(view, self.parent, child_shard, self.first_position());
     }
 
     fn first_position(&self) -> CommandPosition {
@@ -178,13 +179,13 @@ impl<'a> GroupDivision<'a> {
         batch: &mut CommandBatch<'_, '_>,
         kind: UsersRowKind,
         row: KeyValue,
-        page: &mut DividedPage,
+        page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
         let user = kind.read_user_part(&row.key).map(|(user, _)| user);
         match (choose_fate(kind), user) {
             (RowFate::LeadsUser, Some(user)) => {
-                if let Some(heir) = page.get_mut(&self.group_of(&user)) {
-                    heir.users.push(take_user(batch, user)?);
+                if let Some(child_shard) = page.get_mut(&self.group_of(&user)) {
+                    child_shard.users.push(take_user(batch, user)?);
                 }
             }
             (RowFate::FollowsUser, Some(user)) => {
@@ -197,20 +198,22 @@ impl<'a> GroupDivision<'a> {
                 move_row(batch, row, page.get_mut(&group));
             }
             (RowFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
-            (RowFate::Shared, _) => page.values_mut().for_each(|heir| heir.rows.push(row.clone())),
+            (RowFate::Shared, _) => {
+                page.values_mut().for_each(|child_shard| child_shard.rows.push(row.clone()))
+            }
             (RowFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
             (RowFate::LeadsUser | RowFate::FollowsUser | RowFate::Untouched, _) => {}
         }
         Ok(())
     }
 
-    /// No tombstone names the earlier erasures of a user who was erased again. All heirs get those, and only the parent
-    /// counts them for training.
+    /// No tombstone names the earlier erasures of a user who was erased again. All child shards get those, and only the
+    /// parent counts them for training.
     fn take_erasure(
         &self,
         batch: &mut CommandBatch<'_, '_>,
         row: KeyValue,
-        page: &mut DividedPage,
+        page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
         let erasure: ErasureRow = decode_row(&row.value)?;
         let moment = ErasureMoment { log_index: erasure.log_index, erased_ms: erasure.erased_ms };
@@ -219,13 +222,13 @@ impl<'a> GroupDivision<'a> {
         } else {
             let uncounted = ErasureRow { learning: ErasedLearning::No.into(), ..erasure };
             let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..row };
-            page.values_mut().for_each(|heir| heir.rows.push(copy.clone()));
+            page.values_mut().for_each(|child_shard| child_shard.rows.push(copy.clone()));
         }
         Ok(())
     }
 
     /// The users of aggregate events have no names, and will count again in their new groups. The counts of a second
-    /// division are of the same people as those of the first, so they are dropped.
+    /// split are of the same people as those of the first, so they are dropped.
     fn set_counter_aside(
         &self,
         batch: &mut CommandBatch<'_, '_>,
@@ -239,10 +242,14 @@ impl<'a> GroupDivision<'a> {
     }
 }
 
-fn move_row(batch: &mut CommandBatch<'_, '_>, row: KeyValue, heir: Option<&mut InheritedRows>) {
-    if let Some(heir) = heir {
+fn move_row(
+    batch: &mut CommandBatch<'_, '_>,
+    row: KeyValue,
+    child_shard: Option<&mut InheritedRows>,
+) {
+    if let Some(child_shard) = child_shard {
         batch.delete(row.key.to_vec());
-        heir.rows.push(row);
+        child_shard.rows.push(row);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The numbers of users groups in a restore, and the division of the backup's groups into more.
+//! The numbers of users groups in a restore, and the split of the backup's groups into more.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_ledger::Ledger;
 use bailiwick_node_users::RowCipher;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
-use bailiwick_node_users::division::GroupDivision;
 use bailiwick_node_users::schema::FORMAT;
+use bailiwick_node_users::shard_split::ShardSplit;
 use bailiwick_proto::store::LineageRow;
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::group::AppliedUpdate;
@@ -43,7 +43,7 @@ impl GroupLayout {
         }
     }
 
-    pub(super) fn is_division(&self) -> bool {
+    pub(super) fn is_shard_split(&self) -> bool {
         self.stored != self.wanted
     }
 
@@ -80,8 +80,8 @@ impl GroupLayout {
         )))
     }
 
-    /// Checks that a restored group is of the same division as the backup's first one. Groups are copied one by one, so
-    /// a backup that ended during a division has parents that lack users, or that have too many.
+    /// Checks that a restored group is of the same split as the backup's first one. Groups are copied one by one, so
+    /// a backup that ended during a split has parents that lack users, or that have too many.
     pub(super) fn check_lineage(
         &self,
         first: Option<&LineageRow>,
@@ -100,15 +100,15 @@ impl GroupLayout {
         BackupError::damaged(&format!("{}/manifest", self.name_group(self.stored)), "is missing")
     }
 
-    /// Returns the lineage of a group's heirs, whose logs begin at `first_index`.
+    /// Returns the lineage of a group's child shards, whose logs begin at `first_index`.
     pub(super) fn extend_lineage(&self, own: Option<LineageRow>, first_index: u64) -> LineageRow {
         let mut former_groups = own.unwrap_or_default().former_groups;
         former_groups.push(self.stored.into());
         LineageRow { format: FORMAT, groups: self.wanted.into(), former_groups, first_index }
     }
 
-    /// Moves the rows of a restored group to its heirs, and returns these. Blocks on the disk.
-    pub(super) fn divide_group(
+    /// Moves the rows of a restored group to its child shards, and returns these. Blocks on the disk.
+    pub(super) fn split_group(
         &self,
         store: &StateStore,
         ring: &Arc<dyn KeyRing>,
@@ -119,14 +119,16 @@ impl GroupLayout {
         let open_cipher =
             |group| RowCipher::new(group, Arc::clone(ring)).map_err(BackupError::other);
         let cipher = open_cipher(parent.clone())?;
-        let mut division = GroupDivision::new(&cipher, secret, lineage);
-        while division.is_unfinished() {
-            for (number, rows) in edit_rows(store, parent, |view| division.take_page(view))? {
-                let heir = open_cipher(self.name_group(number))?;
-                edit_rows(store, heir.group(), |view| division.give_rows(rows, &heir, view))?;
+        let mut shard_split = ShardSplit::new(&cipher, secret, lineage);
+        while shard_split.is_unfinished() {
+            for (number, rows) in edit_rows(store, parent, |view| shard_split.take_page(view))? {
+                let child_shard = open_cipher(self.name_group(number))?;
+                edit_rows(store, child_shard.group(), |view| {
+                    shard_split.give_rows(rows, &child_shard, view)
+                })?;
             }
         }
-        Ok(division.list_heirs().map(|number| self.name_group(number)).collect())
+        Ok(shard_split.list_child_shards().map(|number| self.name_group(number)).collect())
     }
 }
 
@@ -183,7 +185,8 @@ mod tests {
         assert!(plan_layout(2, 2, None).check_lineage(None, None).is_ok());
         assert!(plan_layout(12, 12, None).check_lineage(divided, None).is_err());
         assert!(plan_layout(12, 12, None).check_lineage(None, divided).is_err());
-        let without_heirs = plan_layout(2, 2, None).check_lineage(divided, divided).unwrap_err();
-        assert!(without_heirs.to_string().starts_with("users-eu-2/manifest"));
+        let without_child_shards =
+            plan_layout(2, 2, None).check_lineage(divided, divided).unwrap_err();
+        assert!(without_child_shards.to_string().starts_with("users-eu-2/manifest"));
     }
 }

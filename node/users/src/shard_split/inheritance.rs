@@ -1,4 +1,4 @@
-//! The rows that an heir gets from its parent. Each seal names its group, so the heir seals them again.
+//! The rows that a child shard gets from its parent. Each seal names its group, so the child shard seals them again.
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
@@ -36,7 +36,7 @@ impl InheritedRows {
         self,
         view: &mut StateView<'_>,
         parent: &RowCipher,
-        heir: &RowCipher,
+        child_shard: &RowCipher,
         at: CommandPosition,
     ) {
         for KeyValue { key, value } in self.users.iter().flat_map(|it| &it.rows).chain(&self.rows) {
@@ -45,12 +45,12 @@ impl InheritedRows {
             }
         }
         for moved in &self.users {
-            write_batch(heir, view, at, |batch| moved.reseal_rows(batch, parent));
-            write_batch(heir, view, at, |batch| moved.restore_counts(batch));
+            write_batch(child_shard, view, at, |batch| moved.reseal_rows(batch, parent));
+            write_batch(child_shard, view, at, |batch| moved.restore_counts(batch));
         }
         for row in &self.rows {
             // The epoch of an expired salt or of expired deduplication hashes may be gone. Nothing opens them any more.
-            write_batch(heir, view, at, |batch| reseal_row(batch, parent, row).or(Ok(())));
+            write_batch(child_shard, view, at, |batch| reseal_row(batch, parent, row).or(Ok(())));
         }
     }
 }
@@ -93,15 +93,16 @@ fn reseal_row(
     parent: &RowCipher,
     KeyValue { key: at, value }: &KeyValue,
 ) -> Result<(), ApplyError> {
-    let (heir, kind) = (batch.cipher, UsersRowKind::from_key(at));
+    let (child_shard, kind) = (batch.cipher, UsersRowKind::from_key(at));
     if let Some((user, _)) = UsersRowKind::Tombstone.read_user_part(at) {
         let row: TombstoneRow = decode_row(value)?;
-        let rewrap = |hash_key| parent.rewrap_key(heir, hash_key, |it| it.dedup_key_context(&user));
+        let rewrap =
+            |hash_key| parent.rewrap_key(child_shard, hash_key, |it| it.dedup_key_context(&user));
         let hash_key = row.marks.as_ref().map(rewrap).transpose()?;
         batch.put_plain(at.to_vec(), &TombstoneRow { marks: hash_key, ..row })
     } else if kind == Some(UsersRowKind::Salt) {
         let row: SaltRow = decode_row(value)?;
-        let rewrap = |salt| parent.rewrap_key(heir, salt, |it| it.day_context(row.day));
+        let rewrap = |salt| parent.rewrap_key(child_shard, salt, |it| it.day_context(row.day));
         let salt = row.salt.as_ref().map(rewrap).transpose()?;
         batch.put_plain(at.to_vec(), &SaltRow { salt, ..row })
     } else if kind == Some(UsersRowKind::DedupHash)
@@ -109,7 +110,7 @@ fn reseal_row(
         && let Some(SaltRow { day, salt: Some(salt), .. }) =
             batch.get_plain(&UsersRowKind::Salt.prefix())?
     {
-        let key = &heir.unwrap_salt(day, &salt)?;
+        let key = &child_shard.unwrap_salt(day, &salt)?;
         RowResealer { former_group: parent.group(), former_key: key, key }
             .rewrite_row(batch, at, value)
     } else {
