@@ -6,7 +6,7 @@ use bailiwick_raft::mutant::{MUTANT_ENV_VAR, MUTANTS_ENABLED, Mutant};
 use crate::fault::ClusterFault;
 use crate::report::ScenarioReport;
 use crate::sim::checks::{
-    ACKNOWLEDGED_LAW, NEW_ID_EACH_STAY, OPERATORS_OBEYED, OWN_DOMAIN_ONLY, REBORN_EQUAL,
+    ACKNOWLEDGED_LAW, NEW_ID_EACH_INCARNATION, OPERATORS_OBEYED, OWN_DOMAIN_ONLY, REBORN_EQUAL,
 };
 use crate::sim::command;
 use crate::sim::scenario::Scenario;
@@ -103,7 +103,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::RewriteLosesEntries => (Scenario::Power, "comes to its end"),
         Mutant::ConvertLosesEvents => (Scenario::Upgrade, "acknowledged survives"),
         Mutant::ExpireEarly => (Scenario::Calm, "acknowledged survives"),
-        Mutant::ReuseRaftId => (Scenario::Moves, NEW_ID_EACH_STAY),
+        Mutant::ReuseRaftId => (Scenario::Moves, NEW_ID_EACH_INCARNATION),
         Mutant::LongLease => (Scenario::Alone, ACKNOWLEDGED_LAW),
         Mutant::SharePrefix => (Scenario::Calm, REBORN_EQUAL),
         Mutant::SettleEarly => (Scenario::Law, ACKNOWLEDGED_LAW),

@@ -14,7 +14,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 
-use super::checks::NEW_ID_EACH_STAY;
+use super::checks::NEW_ID_EACH_INCARNATION;
 use super::node::SimNode;
 use super::trace::{SimTrace, short_hex};
 
@@ -68,7 +68,7 @@ impl GroupObserver {
                     Some((before, _)) if before.as_ptr() == Arc::as_ptr(&group) => continue,
                     Some((_, before)) if before == raft_id => {
                         self.record_violation(
-                            NEW_ID_EACH_STAY,
+                            NEW_ID_EACH_INCARNATION,
                             format!("{node} is {raft_id} in {id} again"),
                         );
                     }

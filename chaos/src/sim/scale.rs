@@ -24,7 +24,7 @@ const REGIONS_PER_DOMAIN: usize = 3;
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(300);
 /// After this time no replica counts as lately read.
 const QUIET_TIME: Duration = Duration::from_secs(15);
-/// A multiple of the periods of pulses, hellos and leases.
+/// A multiple of the periods of heartbeats, hellos and leases.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 /// The delay of one way between continents. While the law spreads, it lies between any two domains.
 const BORDER_DELAY: Duration = Duration::from_millis(70);

@@ -76,14 +76,15 @@ impl OperatorSession {
         }
         plans.iter().map(describe_loss).for_each(print_line);
         // The groups that span domains come first, since the lost nodes are removed by a statement.
-        let (wide, pinned): (Vec<_>, Vec<_>) =
+        let (global, pinned): (Vec<_>, Vec<_>) =
             plans.iter().partition(|plan| !plan.group.starts_with("users-"));
-        if let Some(abroad) = wide.iter().find(|plan| plan.successor.domain != self.folder.domain) {
+        if let Some(abroad) = global.iter().find(|plan| plan.successor.domain != self.folder.domain)
+        {
             let words = format!(
                 "only the operator of {} can recover {}: ask for that first",
                 abroad.successor.domain, abroad.group
             );
-            self.take_over_own(&survey, &wide, &lost, accepts_loss).await?;
+            self.take_over_own(&survey, &global, &lost, accepts_loss).await?;
             return Err(OperationError::refused(words));
         }
         if !accepts_loss {
@@ -91,7 +92,7 @@ impl OperatorSession {
                 "nothing was changed: make sure that the lost nodes never start again, then add --accept-loss",
             ));
         }
-        self.take_over_own(&survey, &wide, &lost, true).await?;
+        self.take_over_own(&survey, &global, &lost, true).await?;
         let own = Vec::from_iter(
             lost.iter()
                 .filter(|node| node.domain == self.folder.domain)

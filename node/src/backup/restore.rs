@@ -39,8 +39,8 @@ use super::store::FETCHED_OBJECTS_MAX;
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
 use crate::machine::WATERMARKS_FILE;
+use crate::start::global_machine::GlobalViews;
 use crate::start::replicas::{OpenedGroup, open_group};
-use crate::start::wide_machine::WideViews;
 
 /// More entries than a group takes between two copies of its log.
 const INDEX_JUMP: u64 = 1 << 24;
@@ -174,7 +174,7 @@ async fn restore_into(
     restore.copy_files(path).await?;
     let damaged_files = std::mem::take(&mut restore.report);
     let mut point = RecoveryPoint::default();
-    restore.restore_wide_groups(config, &mut point).await?;
+    restore.restore_global_groups(config, &mut point).await?;
     restore.restore_users_groups(&mut point).await?;
     restore.report.extend(damaged_files);
     restore.report.extend(point.describe(&restore.identity.domain, &restore.control.view().ledger));
@@ -183,7 +183,7 @@ async fn restore_into(
 
 impl NodeRestore {
     /// Restores `control` and the catalog, unless they will come from other domains.
-    async fn restore_wide_groups(
+    async fn restore_global_groups(
         &mut self,
         config: &NodeConfig,
         point: &mut RecoveryPoint,
@@ -270,7 +270,7 @@ impl NodeRestore {
                     .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
                     .with_restored_logs(self.log_lengths.clone()),
             ),
-            Err(_) => WideViews { control: Arc::clone(&self.control), ..WideViews::default() }
+            Err(_) => GlobalViews { control: Arc::clone(&self.control), ..GlobalViews::default() }
                 .build_machine(group),
         };
         let (version, executor) = (LogVersion::NEWEST, BlockingExecutor::Pool);

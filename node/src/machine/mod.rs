@@ -15,7 +15,7 @@ use bailiwick_net::SharedTrust;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::resolve::find_name_problem;
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_cluster::replication::{StayBook, UpgradeHold};
+use bailiwick_node_cluster::replication::{IncarnationStore, UpgradeHold};
 use bailiwick_node_users::crypto::{KekRing, SecretKey};
 use bailiwick_proto::address::HostAddress;
 use futures::future::join_all;
@@ -101,7 +101,7 @@ pub struct LocalMachine {
     pub(crate) certificates: Option<Arc<ProcessCertificates>>,
     pub(crate) upgrade: Arc<UpgradeHold>,
     pub(crate) upkeep: Arc<UpkeepStatus>,
-    pub(crate) stays: Arc<StayBook>,
+    pub(crate) incarnations: Arc<IncarnationStore>,
     pub(crate) audit: AuditStatus,
     /// A hash of each setting that all nodes of a domain should share.
     pub(crate) setting_hashes: BTreeMap<String, Vec<u8>>,
@@ -153,7 +153,7 @@ impl LocalMachine {
                 config.cluster.finalize_upgrades,
             )),
             upkeep: Arc::new(UpkeepStatus::new(config)),
-            stays: Arc::new(StayBook::new(&config.data_dir)),
+            incarnations: Arc::new(IncarnationStore::new(&config.data_dir)),
             audit: AuditStatus::default(),
             setting_hashes: settings
                 .map(|(name, text)| (name.to_owned(), Sha256::digest(text).to_vec()))

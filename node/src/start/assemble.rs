@@ -148,7 +148,7 @@ impl NodeComponents {
             buffer: Arc::clone(&self.event_buffer),
             slice_erasures: SliceErasureQueue::default(),
             upkeep: Arc::clone(&self.machine.upkeep),
-            stays: Arc::clone(&self.machine.stays),
+            incarnations: Arc::clone(&self.machine.incarnations),
         }
     }
 

@@ -62,7 +62,7 @@ impl StartContext<'_> {
                 raft_id,
                 peer_address: addresses.peers.to_string(),
                 edge_address: addresses.edge.to_string(),
-                groups: begun.chain(machine.stays.list_left_groups()).collect(),
+                groups: begun.chain(machine.incarnations.list_left_groups()).collect(),
                 clock_ms: clock().0,
                 cluster_version: log_version.number(),
                 ledger,
@@ -82,9 +82,9 @@ impl StartContext<'_> {
             if peer.domain != domain {
                 return for_all;
             }
-            let (stays, served_groups) = machine.stays.describe_stays(&groups);
+            let (incarnations, served_groups) = machine.incarnations.describe_incarnations(&groups);
             Hello {
-                stays,
+                stays: incarnations,
                 served_groups,
                 epoch_checks: machine.key_ring.check_values(),
                 epoch_in_use: machine.key_ring.current_epoch(),

@@ -28,8 +28,8 @@ use bailiwick_raft::types::LogVersion;
 use bailiwick_raft::wal::{LogOptions, WriteAheadLog};
 
 use super::error::StartError;
+use super::global_machine::CATALOG_RULES;
 use super::replicas::{OpenedGroup, ReplicaHost};
-use super::wide_machine::CATALOG_RULES;
 use crate::components::NodeComponents;
 use crate::config::NodeConfig;
 use crate::environment::{Environment, LogDriver, run_simulated_writer};
@@ -114,7 +114,7 @@ impl StartContext<'_> {
             host.start_raft(group).await?;
         }
         for id in self.config.list_groups(&self.identity.domain) {
-            if self.machine.stays.last_stay(&id).has_ended {
+            if self.machine.incarnations.last_incarnation(&id).has_ended {
                 host.delete_files(&id).await?;
             }
         }
@@ -225,7 +225,7 @@ impl StartContext<'_> {
             let log = WriteAheadLog::open(device, &dir.log_path(), dir.id(), log_options)?;
             let cache_bytes = cache.unwrap_or(StoreOptions::default().cache_bytes);
             let store = StateStore::open(&dir, StoreOptions { cache_bytes, log_reserve })?;
-            machine.stays.load_stays()?;
+            machine.incarnations.load_incarnations()?;
             Ok::<_, StartError>((store, log))
         });
         let (store, log) = opened.await.map_err(StartError::Socket)??;
@@ -245,7 +245,7 @@ impl StartContext<'_> {
         });
         let mut opened = Vec::new();
         for id in self.config.list_groups(&self.identity.domain) {
-            if !self.machine.stays.last_stay(&id).has_ended {
+            if !self.machine.incarnations.last_incarnation(&id).has_ended {
                 let group = host.open_files(id).await?;
                 group.check_lineage(self.config.users_groups)?;
                 opened.push(group);

@@ -9,6 +9,7 @@ mod check_files;
 mod edge;
 mod error;
 mod failure;
+pub mod global_machine;
 mod greeting;
 mod groups;
 mod moves;
@@ -17,7 +18,6 @@ mod registration;
 pub(crate) mod replicas;
 mod routes;
 mod tasks;
-pub mod wide_machine;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_core::ids::GroupId;
-use bailiwick_node_cluster::replication::{HelloBuilder, MembershipKeeper, RaftGroup, run_pulse};
+use bailiwick_node_cluster::replication::{
+    HelloBuilder, MembershipKeeper, RaftGroup, run_heartbeat,
+};
 use bailiwick_proto::peer::RowsRequest;
 use bailiwick_raft::adapter::config::KEPT_ENTRIES_DIVISOR;
 use bailiwick_raft::types::LogVersion;
@@ -36,7 +38,7 @@ const MOVING_INTERVAL: Duration = Duration::from_millis(100);
 const OFFER_TIME_MAX: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Begins and ends this node's stays, and runs the tasks of each replica.
+/// Begins and ends this node's incarnations, and runs the tasks of each replica.
 pub(super) struct GroupMover {
     pub(super) host: Arc<ReplicaHost>,
     pub(super) parts: Arc<NodeComponents>,
@@ -64,7 +66,7 @@ impl GroupMover {
                 format!("members of {id}"),
                 Arc::clone(&self.keeper).run(group()),
             ),
-            tasks.spawn_cancellable(format!("pulse of {id}"), run_pulse(group(), started_at)),
+            tasks.spawn_cancellable(format!("pulse of {id}"), run_heartbeat(group(), started_at)),
         ];
         running.push(match self.backup.clone() {
             // The backup purges the log once it has the entries.
@@ -94,7 +96,7 @@ impl GroupMover {
             }
             let machine = &self.parts.machine;
             let now = (
-                machine.stays.describe_stays(&self.parts.groups),
+                machine.incarnations.describe_incarnations(&self.parts.groups),
                 machine.is_warm.load(Ordering::Relaxed),
             );
             if now != told {
@@ -146,9 +148,9 @@ impl GroupMover {
         }
         if let Some(id) = queue.groups.front().filter(|id| self.parts.groups.get(id).is_none()) {
             tracing::info!(group = %id, "the group returns to this node");
-            self.start_tasks(&self.host.begin_stay(id).await?);
+            self.start_tasks(&self.host.begin_incarnation(id).await?);
         }
-        *self.parts.machine.stays.offered.lock() = queue.groups.front().cloned();
+        *self.parts.machine.incarnations.offered.lock() = queue.groups.front().cloned();
         Ok(())
     }
 
@@ -168,7 +170,7 @@ impl GroupMover {
             return Ok(());
         }
         tracing::info!(group = %group.id(), "other nodes hold the group; its files here are deleted");
-        self.host.end_stay(&group).await
+        self.host.end_incarnation(&group).await
     }
 }
 

@@ -19,12 +19,12 @@ use bailiwick_raft::adapter::state_machine::{BlockingExecutor, GroupParts, Group
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::machine::{StateMachine, StateReader};
-use bailiwick_raft::types::{LogVersion, stay_to_raft_id};
+use bailiwick_raft::types::{LogVersion, incarnation_to_raft_id};
 use bailiwick_raft::wal::WriteAheadLog;
 
 use super::error::StartError;
+use super::global_machine::GlobalViews;
 use super::groups::DerivedViews;
-use super::wide_machine::WideViews;
 use crate::environment::Environment;
 use crate::machine::LocalMachine;
 
@@ -86,7 +86,7 @@ impl ReplicaHost {
             Some((cipher, popularity)) => {
                 Arc::new(UsersMachine::new(cipher, popularity).with_cache(open_users))
             }
-            None => WideViews { control, catalog, refusals }.build_machine(&id),
+            None => GlobalViews { control, catalog, refusals }.build_machine(&id),
         };
         let Environment { log_version, offload, .. } = self.environment;
         self.run_blocking(move |host| {
@@ -109,12 +109,12 @@ impl ReplicaHost {
         );
         let config = config::build_raft_config(&id, self.machine.config.snapshot_every)
             .map_err(|error| raft_error(&id, &error))?;
-        let stay = if is_planted(Mutant::ReuseRaftId) {
+        let incarnation = if is_planted(Mutant::ReuseRaftId) {
             0
         } else {
-            self.machine.stays.last_stay(&id).number
+            self.machine.incarnations.last_incarnation(&id).number
         };
-        let raft_id = stay_to_raft_id(self.store.data_dir().raft_id(), stay);
+        let raft_id = incarnation_to_raft_id(self.store.data_dir().raft_id(), incarnation);
         let raft = factory.start_raft(raft_id, config, log, machine.clone()).await;
         let raft = raft.map_err(|error| raft_error(&id, &error))?;
         let (mesh, clock) = (Arc::clone(&self.mesh), Arc::clone(&self.environment.clock));
@@ -146,34 +146,45 @@ impl ReplicaHost {
     }
 
     /// Opens an empty replica of a group that this node has left before.
-    pub(super) async fn begin_stay(
+    pub(super) async fn begin_incarnation(
         self: &Arc<Self>,
         id: &GroupId,
     ) -> Result<Arc<RaftGroup>, StartError> {
-        let _turn = self.machine.stays.change_lock.lock().await;
-        let number = self.machine.stays.last_stay(id).number + 1;
-        self.store_stay(id, GroupStay { number, has_ended: false }).await?;
+        let _turn = self.machine.incarnations.change_lock.lock().await;
+        let number = self.machine.incarnations.last_incarnation(id).number + 1;
+        self.store_incarnation(id, GroupStay { number, has_ended: false }).await?;
         self.start_raft(self.open_files(id.clone()).await?).await
     }
 
     /// Stops a replica, and deletes it with its log and its vote.
-    pub(super) async fn end_stay(self: &Arc<Self>, group: &RaftGroup) -> Result<(), StartError> {
-        let (_turn, id) = (self.machine.stays.change_lock.lock().await, group.id());
+    pub(super) async fn end_incarnation(
+        self: &Arc<Self>,
+        group: &RaftGroup,
+    ) -> Result<(), StartError> {
+        let (_turn, id) = (self.machine.incarnations.change_lock.lock().await, group.id());
         // INVARIANT: the end is durable before anything is deleted. No start then opens the rest under the old id.
-        let stay = GroupStay { has_ended: true, ..self.machine.stays.last_stay(id) };
-        self.store_stay(id, stay).await?;
+        let incarnation =
+            GroupStay { has_ended: true, ..self.machine.incarnations.last_incarnation(id) };
+        self.store_incarnation(id, incarnation).await?;
         self.groups.remove(id);
         group.raft().shutdown().await.map_err(|error| raft_error(id, &error))?;
         group.state_machine().wait_for_snapshots().await;
         self.delete_files(id).await
     }
 
-    async fn store_stay(self: &Arc<Self>, id: &GroupId, stay: GroupStay) -> Result<(), StartError> {
+    async fn store_incarnation(
+        self: &Arc<Self>,
+        id: &GroupId,
+        incarnation: GroupStay,
+    ) -> Result<(), StartError> {
         let id = id.clone();
-        self.run_blocking(move |host| Ok(host.machine.stays.store_stay(&id, stay)?)).await
+        self.run_blocking(move |host| {
+            Ok(host.machine.incarnations.store_incarnation(&id, incarnation)?)
+        })
+        .await
     }
 
-    /// Deletes what an ended stay has left. A start does it again, since a kill may have cut it short.
+    /// Deletes what an ended incarnation has left. A start does it again, since a kill may have cut it short.
     pub(super) async fn delete_files(self: &Arc<Self>, id: &GroupId) -> Result<(), StartError> {
         self.find_users_views(id).inspect(|(_, popularity)| popularity.clear());
         self.derived.open_users.forget_all();

@@ -102,9 +102,10 @@ impl NodeCore {
         let own = GroupMember::new(parts.context.identity.to_node_location(), running.log_version);
         let (permit, statuses) =
             (config.cluster.founding_permit.clone(), || Arc::clone(&parts.peer_statuses));
-        let is_first_stay =
-            |group: &Arc<RaftGroup>| parts.machine.stays.last_stay(group.id()).number == 0;
-        let groups = running.groups.iter().filter(is_first_stay).collect();
+        let is_first_incarnation = |group: &Arc<RaftGroup>| {
+            parts.machine.incarnations.last_incarnation(group.id()).number == 0
+        };
+        let groups = running.groups.iter().filter(is_first_incarnation).collect();
         tasks.spawn_cancellable(
             "founding",
             found_groups(groups, own.clone(), permit, seeds, statuses()),

@@ -104,20 +104,23 @@ impl Upkeep {
         .await;
         let mut watermark = CleanMark { began_ms: began.0, ..CleanMark::default() };
         let groups = {
-            let (book, _turn) =
-                (&self.parts.machine.stays, self.parts.machine.stays.change_lock.lock().await);
+            let (book, _turn) = (
+                &self.parts.machine.incarnations,
+                self.parts.machine.incarnations.change_lock.lock().await,
+            );
             for (UserShard { group, .. }, barrier) in shards.into_iter().zip(barriers) {
-                let (name, stay) = (group.id().to_string(), book.last_stay(group.id()));
+                let (name, incarnation) =
+                    (group.id().to_string(), book.last_incarnation(group.id()));
                 // A group without quorum on other nodes must not hold up the erasures of all others.
-                if barrier.is_err() && stay.has_ended {
+                if barrier.is_err() && incarnation.has_ended {
                     continue;
                 }
                 barrier?;
                 // Of a group that has left, only the segments of the log still hold something.
-                watermark
-                    .indexes
-                    .extend(stay.has_ended.then(|| (name.clone(), group.reader().applied_index())));
-                watermark.stays.insert(name, stay.number);
+                watermark.indexes.extend(
+                    incarnation.has_ended.then(|| (name.clone(), group.reader().applied_index())),
+                );
+                watermark.stays.insert(name, incarnation.number);
             }
             Vec::from_iter(self.parts.groups.iter())
         };
@@ -202,7 +205,7 @@ impl Upkeep {
             )));
         }
         // The entries of a group that is just leaving must not be carried into the new segments.
-        let turn = machine.stays.change_lock.lock().await;
+        let turn = machine.incarnations.change_lock.lock().await;
         self.log.begin_rewrite().map_err(Failure::broken)?;
         drop(turn);
         wait_until("the log", || !self.log.is_rewriting()).await

@@ -73,12 +73,13 @@ impl UpkeepStatus {
     pub(super) fn store_clean_watermark(&self, mut watermark: CleanMark) -> Result<(), StoreError> {
         let known = self.clean.lock().clone();
         for (group, index) in &known.indexes {
-            let stay = known.stays.get(group).copied().unwrap_or_default();
-            let (new_stay, new_index) = (
+            let incarnation = known.stays.get(group).copied().unwrap_or_default();
+            let (new_incarnation, new_index) = (
                 watermark.stays.entry(group.clone()).or_default(),
                 watermark.indexes.entry(group.clone()).or_default(),
             );
-            (*new_stay, *new_index) = (stay, *index).max((*new_stay, *new_index));
+            (*new_incarnation, *new_index) =
+                (incarnation, *index).max((*new_incarnation, *new_index));
         }
         write_checked(&self.clean_file, &watermark.encode_to_vec())?;
         *self.clean.lock() = watermark;
@@ -86,10 +87,15 @@ impl UpkeepStatus {
     }
 
     /// Returns the log index up to which no file of this node holds what the group has deleted.
-    pub(crate) fn clean_index(&self, group: &GroupId, stay: u32) -> u64 {
+    pub(crate) fn clean_index(&self, group: &GroupId, incarnation: u32) -> u64 {
         let (watermark, group) = (self.clean.lock(), group.to_string());
-        let is_same_stay = watermark.stays.get(&group).copied().unwrap_or_default() == stay;
-        if is_same_stay { watermark.indexes.get(&group).copied().unwrap_or_default() } else { 0 }
+        let is_same_incarnation =
+            watermark.stays.get(&group).copied().unwrap_or_default() == incarnation;
+        if is_same_incarnation {
+            watermark.indexes.get(&group).copied().unwrap_or_default()
+        } else {
+            0
+        }
     }
 
     /// Returns the time at which the last finished rewrite began.

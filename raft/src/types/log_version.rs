@@ -79,7 +79,7 @@ impl LogVersion {
     /// The last version of release 0.3.
     pub const RELEASE_0_3: Self = Self(11);
 
-    /// A users group stands on three nodes. A member has a new Raft id for each stay on its node.
+    /// A users group stands on three nodes. A member has a new Raft id for each incarnation on its node.
     pub const GROUP_MOVES: Self = Self(12);
     /// Each domain orders its own law, and learns while it is alone.
     pub const DOMAIN_ORDER: Self = Self(12);

@@ -16,16 +16,16 @@ pub use log_version::LogVersion;
 pub use membership_refusal::MembershipRefusal;
 
 /// A member's id. The lower 53 bits are its node's id, which is random, non-zero, and drawn once for each data
-/// directory. The bits above count the node's earlier stays in the group.
+/// directory. The bits above count the node's earlier incarnations in the group.
 pub type RaftId = u64;
 
 /// The bound of the ids of nodes. JSON numbers carry all smaller ids exactly.
 pub const NODE_RAFT_ID_BOUND: RaftId = 1 << 53;
 
-/// Returns the id under which a node begins its stay in a group, after `earlier_stays`.
+/// Returns the id under which a node begins its incarnation in a group, after `earlier_incarnations`.
 #[must_use]
-pub fn stay_to_raft_id(node: RaftId, earlier_stays: u32) -> RaftId {
-    node | NODE_RAFT_ID_BOUND.wrapping_mul(earlier_stays.into())
+pub fn incarnation_to_raft_id(node: RaftId, earlier_incarnations: u32) -> RaftId {
+    node | NODE_RAFT_ID_BOUND.wrapping_mul(earlier_incarnations.into())
 }
 
 /// Returns the id with which a member's node has registered.

@@ -15,7 +15,7 @@ pub const ACKNOWLEDGED_LAW: &str = "acknowledged law holds";
 /// The promise that the cluster does what an operator orders, and only when that is safe.
 pub const OPERATORS_OBEYED: &str = "operators are obeyed";
 /// The promise that a member which has deleted its log and its vote never comes back.
-pub const NEW_ID_EACH_STAY: &str = "a new id for each stay";
+pub const NEW_ID_EACH_INCARNATION: &str = "a new id for each stay";
 /// The promise that a domain alone serves its own places, and that the places of a missing one are STRICT.
 pub const STANDS_ALONE: &str = "a domain stands alone";
 /// The promise that a node with an empty disk gets ready by snapshots, and then equals its peers.

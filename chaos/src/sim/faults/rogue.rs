@@ -35,7 +35,7 @@ use super::{FaultInjector, SimCluster, SimError};
 use crate::sim::checks::{OWN_DOMAIN_ONLY, recovers};
 
 const ROGUE: &str = "us-east-1";
-/// A node of `us` that does not vote in the wide groups.
+/// A node of `us` that does not vote in the global groups.
 const ROGUE_LEARNER: &str = "us-east-3";
 const VICTIM: &str = "eu-west-1";
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -176,7 +176,7 @@ impl RogueAttack<'_> {
             bailiwick_net::SharedTrust::new((**bundle).clone()),
             Arc::default(),
             Arc::default(),
-            bailiwick_node::start::wide_machine::CATALOG_RULES,
+            bailiwick_node::start::global_machine::CATALOG_RULES,
             Arc::clone(&parts.context.clock),
         );
         let mut factory = PeerNetworkFactory::new(

@@ -164,7 +164,7 @@ impl MessageGate {
         }
     }
 
-    /// Checks that this release can read a command of a wide group, and that the command brings no false key.
+    /// Checks that this release can read a command of a global group, and that the command brings no false key.
     pub fn check_command(&self, group: &GroupId, command: &[u8]) -> Result<(), CommandFault> {
         if let Some(proof) = ProvenCommand::decode(command).ok().and_then(|command| command.proof) {
             self.check_key(&proof.domain, &proof.key)?;
@@ -290,7 +290,7 @@ impl MessageGate {
     }
 }
 
-/// Returns whether a domain has ever proven a command to this replica of a wide group.
+/// Returns whether a domain has ever proven a command to this replica of a global group.
 fn has_domain_keys(group: &RaftGroup, catalog: &CatalogRules) -> bool {
     let key_rows: &[DomainKeyRow] = match group.id() {
         GroupId::Control => &[domain_key_row],
@@ -303,7 +303,7 @@ fn has_domain_keys(group: &RaftGroup, catalog: &CatalogRules) -> bool {
     key_rows.iter().any(|key_row| !is_empty(&key_row("")))
 }
 
-/// Returns the domain whose key a row of a wide group holds.
+/// Returns the domain whose key a row of a global group holds.
 fn find_key_domain<'a>(
     group: &GroupId,
     row: &'a KeyValue,
@@ -316,7 +316,7 @@ fn find_key_domain<'a>(
     }
 }
 
-/// The reason why a command may not enter the log of a wide group.
+/// The reason why a command may not enter the log of a global group.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandFault {
     #[error(transparent)]

@@ -1,6 +1,6 @@
 //! The checks that keep a node of one domain from speaking for another.
 //!
-//! Raft trusts its members, and the wide groups have members in all domains. So there are two lines of defence:
+//! Raft trusts its members, and the global groups have members in all domains. So there are two lines of defence:
 //!
 //! - [`MessageGate`] looks at a message before Raft sees it. It may use local knowledge, such as `trust.toml`. For Raft
 //!   a refused message is a lost one, so replicas can't come to differ.

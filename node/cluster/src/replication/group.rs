@@ -24,8 +24,8 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::freshness::Freshness;
+use super::heartbeat::heartbeat_interval;
 use super::lag::LagNotes;
-use super::pulse::pulse_of;
 use super::wire;
 
 /// The version of the messages between members.
@@ -243,12 +243,12 @@ impl RaftGroup {
         self.freshness.hear_leader();
     }
 
-    /// Returns whether the leader was heard at its last pulse. A leader counts once its quorum has confirmed it.
+    /// Returns whether the leader was heard at its last heartbeat. A leader counts once its quorum has confirmed it.
     pub fn has_live_leader(&self) -> bool {
-        self.freshness.was_leader_heard(pulse_of(&self.id) * 3 / 2)
+        self.freshness.was_leader_heard(heartbeat_interval(&self.id) * 3 / 2)
     }
 
-    /// Returns whether a leader was heard since the start. Its pulse reaches only voters.
+    /// Returns whether a leader was heard since the start. Its heartbeat reaches only voters.
     pub fn has_heard_leader(&self) -> bool {
         self.freshness.was_leader_heard(Duration::MAX)
     }

@@ -36,7 +36,7 @@ type ReceivedHello = (NodeLocation, Arc<Hello>, UnixMillis);
 pub struct PeerStatuses {
     peers: Mutex<BTreeMap<NodeId, ReceivedHello>>,
     /// Wakes the leaders of groups when a peer is ready to receive one.
-    pub(super) stays_changed: Notify,
+    pub(super) incarnations_changed: Notify,
 }
 
 impl PeerStatuses {
@@ -44,7 +44,7 @@ impl PeerStatuses {
     pub fn record_hello(&self, site: NodeLocation, hello: Hello, now: UnixMillis) {
         let mut peers = self.peers.lock();
         if peers.get(&site.node_id()).is_none_or(|(_, before, _)| before.stays != hello.stays) {
-            self.stays_changed.notify_waiters();
+            self.incarnations_changed.notify_waiters();
         }
         peers.insert(site.node_id(), (site, hello.into(), now));
     }

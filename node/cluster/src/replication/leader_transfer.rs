@@ -10,7 +10,7 @@ use bailiwick_raft::types::{GroupMember, LogVersion, Membership, RaftId, TypeCon
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 
-use super::pulse::pulse_of;
+use super::heartbeat::heartbeat_interval;
 use super::{ClockMonitor, LEADER_TRANSFER_WAIT_MAX, PeerStatuses, RaftGroup, wire};
 use crate::replication::membership::bootstrap::log_version_of;
 
@@ -53,7 +53,7 @@ impl RaftGroup {
         let (own_id, leader_id) = (*self.raft().node_id(), leader_vote.leader_id.voted_for);
         let order = TransferLeaderRequest::new(leader_vote, own_id, None);
         let _ = self.raft().handle_transfer_leader(order).await;
-        let waiting = self.raft().wait(Some(pulse_of(self.id()) / 2));
+        let waiting = self.raft().wait(Some(heartbeat_interval(self.id()) / 2));
         let _ =
             waiting.metrics(|now| now.vote > leader_vote && now.vote.committed, "a leader").await;
         let now = self.raft().metrics().borrow_watched().clone();

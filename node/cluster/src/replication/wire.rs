@@ -15,14 +15,14 @@ use bytes::Bytes;
 
 /// The bytes of one message of a group. The type says which peers may get them.
 pub(crate) enum GroupFrame {
-    Wide(GlobalGroupFrame),
+    Global(GlobalGroupFrame),
     Pinned(Pinned<Bytes>),
 }
 
 impl GroupFrame {
     pub(crate) fn new(group: &GroupId, bytes: Bytes) -> Self {
         match (group.pinned_to(), GlobalGroupFrame::new(group, bytes.clone())) {
-            (None, Ok(frame)) => Self::Wide(frame),
+            (None, Ok(frame)) => Self::Global(frame),
             (Some(home), _) => Self::Pinned(Pinned::new(home.clone(), bytes)),
             // INVARIANT: `GlobalGroupFrame::new` refuses pinned groups only.
             (None, Err(_)) => unreachable!("a group without a home is wide"),
@@ -31,14 +31,14 @@ impl GroupFrame {
 
     pub(crate) fn new_reply(group: &GroupId, bytes: Bytes) -> RpcPayload {
         match Self::new(group, bytes) {
-            Self::Wide(frame) => RpcPayload::exported(&frame),
+            Self::Global(frame) => RpcPayload::exported(&frame),
             Self::Pinned(bytes) => RpcPayload::Pinned(bytes),
         }
     }
 
     pub(crate) async fn send(&self, sender: &mut AnySender) -> Result<(), StreamError> {
         match self {
-            Self::Wide(frame) => sender.send(frame).await,
+            Self::Global(frame) => sender.send(frame).await,
             Self::Pinned(bytes) => sender.send_pinned(bytes).await,
         }
     }
@@ -56,10 +56,10 @@ pub(crate) async fn call_peer(
     let link = mesh.get_or_dial(peer).await?;
     let target = RpcTarget::with_group(method, group.clone());
     match (&*link, GroupFrame::new(group, body)) {
-        (AnyLink::Domestic(link), GroupFrame::Wide(frame)) => {
+        (AnyLink::Domestic(link), GroupFrame::Global(frame)) => {
             link.call(target, &frame, timeout).await
         }
-        (AnyLink::Foreign(link), GroupFrame::Wide(frame)) => {
+        (AnyLink::Foreign(link), GroupFrame::Global(frame)) => {
             link.call(target, &frame, timeout).await
         }
         (AnyLink::Domestic(link), GroupFrame::Pinned(body)) => {

@@ -21,7 +21,7 @@ use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_net::{Mesh, RpcMethod, rpc};
-use bailiwick_node_cluster::replication::StayBook;
+use bailiwick_node_cluster::replication::IncarnationStore;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
@@ -96,7 +96,7 @@ pub struct ErasureService {
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) slice_erasures: SliceErasureQueue,
     pub(crate) upkeep: Arc<UpkeepStatus>,
-    pub(crate) stays: Arc<StayBook>,
+    pub(crate) incarnations: Arc<IncarnationStore>,
 }
 
 impl ErasureService {
@@ -365,7 +365,7 @@ impl ErasureService {
                 .as_ref()
                 .map_or(Ok(true), |rows| users::read::are_dedup_hashes_expired(rows, erased))?,
             epoch: shard.cipher.oldest_epoch(),
-            clean_index: self.upkeep.clean_index(id, self.stays.last_stay(id).number),
+            clean_index: self.upkeep.clean_index(id, self.incarnations.last_incarnation(id).number),
             rewritten_by_ms: Some(self.upkeep.next_rewrite_end(self.context.now()).0),
             // Only the holders of a group look at its backup.
             backed_up_until_ms: if rows.is_some() {

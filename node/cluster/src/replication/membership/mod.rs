@@ -3,8 +3,8 @@
 
 pub(super) mod bootstrap;
 pub(super) mod holders;
+pub(super) mod incarnations;
 pub(super) mod seeds;
-pub(super) mod stays;
 pub(super) mod upgrade_hold;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +74,7 @@ impl MembershipKeeper {
             tokio::select! {
                 biased;
                 _ = ticks.tick() => {}
-                () = self.statuses.stays_changed.notified(), if group.is_leader() => {}
+                () = self.statuses.incarnations_changed.notified(), if group.is_leader() => {}
             }
             if group.is_leader() {
                 self.take_step(&group).await;
@@ -149,7 +149,7 @@ impl MembershipKeeper {
         let nodes = names.iter().filter_map(|name| {
             let node = view.nodes.get(name)?;
             let raft_id = match plan {
-                Some(_) => self.find_stay(group.id(), now, node)?,
+                Some(_) => self.find_incarnation(group.id(), now, node)?,
                 None => node.raft_id,
             };
             Some((name.clone(), self.describe_node(node, raft_id)))
@@ -171,8 +171,13 @@ impl MembershipKeeper {
         wanted
     }
 
-    /// Returns the Raft id of a node's latest stay. `None` until the node is ready to receive the group.
-    fn find_stay(&self, group: &GroupId, now: &Membership, node: &NodeRecord) -> Option<RaftId> {
+    /// Returns the Raft id of a node's latest incarnation. `None` until the node is ready to receive the group.
+    fn find_incarnation(
+        &self,
+        group: &GroupId,
+        now: &Membership,
+        node: &NodeRecord,
+    ) -> Option<RaftId> {
         let read = |hello: &Hello, _| hello.stays.get(&group.to_string()).copied();
         let offered = self.statuses.read_hello(&node.site.node_id(), read).flatten();
         let known = now.nodes().map(|(id, _)| *id).chain(offered);

@@ -1,7 +1,7 @@
-//! A node's stays in users groups.
+//! A node's incarnations in users groups.
 //!
 //! A node that leaves a group deletes its log and its vote. If it came back under the same Raft id, it could vote twice
-//! in a term, or stand for entries that it no longer has. So each stay has a number, which is part of the id.
+//! in a term, or stand for entries that it no longer has. So each incarnation has a number, which is part of the id.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,45 +17,48 @@ use prost::Message as _;
 
 use crate::replication::RaftGroups;
 
-/// The last stay in each group, and the file that keeps them.
+/// The last incarnation in each group, and the file that keeps them.
 #[derive(Debug)]
-pub struct StayBook {
+pub struct IncarnationStore {
     file: PathBuf,
-    stays: Mutex<GroupStays>,
+    incarnations: Mutex<GroupStays>,
     /// The group that leaders may send now. A node receives one at a time.
     pub offered: Mutex<Option<GroupId>>,
-    /// Held while a stay begins or ends.
+    /// Held while an incarnation begins or ends.
     pub change_lock: tokio::sync::Mutex<()>,
 }
 
-impl StayBook {
+impl IncarnationStore {
     /// Creates the book of a data directory. It reads nothing yet.
     pub fn new(data_dir: &Path) -> Self {
-        let (stays, offered, change_lock) = Default::default();
-        Self { file: data_dir.join("stays"), stays, offered, change_lock }
+        let (incarnations, offered, change_lock) = Default::default();
+        Self { file: data_dir.join("stays"), incarnations, offered, change_lock }
     }
 
     /// Reads the file, once the node knows which member it is.
-    pub fn load_stays(&self) -> Result<(), StoreError> {
-        let stays = GroupStays::decode(&read_checked(&self.file)?.unwrap_or_default()[..]);
+    pub fn load_incarnations(&self) -> Result<(), StoreError> {
+        let incarnations = GroupStays::decode(&read_checked(&self.file)?.unwrap_or_default()[..]);
         let what = self.file.display().to_string();
-        *self.stays.lock() =
-            stays.map_err(|error| StoreError::Damaged { what, why: error.to_string() })?;
+        *self.incarnations.lock() =
+            incarnations.map_err(|error| StoreError::Damaged { what, why: error.to_string() })?;
         Ok(())
     }
 
-    /// Returns a group's latest stay on this node.
-    pub fn last_stay(&self, group: &GroupId) -> GroupStay {
-        self.stays.lock().groups.get(&group.to_string()).copied().unwrap_or_default()
+    /// Returns a group's latest incarnation on this node.
+    pub fn last_incarnation(&self, group: &GroupId) -> GroupStay {
+        self.incarnations.lock().groups.get(&group.to_string()).copied().unwrap_or_default()
     }
 
     /// Returns the groups that have left this node at some time.
     pub fn list_left_groups(&self) -> Vec<String> {
-        self.stays.lock().groups.keys().cloned().collect()
+        self.incarnations.lock().groups.keys().cloned().collect()
     }
 
     /// Returns what a hello says: the Raft id of each replica that leaders may use, and the groups that are served.
-    pub fn describe_stays(&self, groups: &RaftGroups) -> (BTreeMap<String, RaftId>, Vec<String>) {
+    pub fn describe_incarnations(
+        &self,
+        groups: &RaftGroups,
+    ) -> (BTreeMap<String, RaftId>, Vec<String>) {
         let offered = self.offered.lock().clone();
         let usable = groups.iter().filter(|group| {
             let has_entries = || group.raft().metrics().borrow_watched().last_log_index.is_some();
@@ -66,12 +69,16 @@ impl StayBook {
         (ids.collect(), groups.users_groups().map(|group| group.id().to_string()).collect())
     }
 
-    /// Stores a stay durably. Blocks on the disk.
-    pub fn store_stay(&self, group: &GroupId, stay: GroupStay) -> Result<(), StoreError> {
-        let mut stays = self.stays.lock().clone();
-        stays.groups.insert(group.to_string(), stay);
-        write_checked(&self.file, &stays.encode_to_vec())?;
-        *self.stays.lock() = stays;
+    /// Stores an incarnation durably. Blocks on the disk.
+    pub fn store_incarnation(
+        &self,
+        group: &GroupId,
+        incarnation: GroupStay,
+    ) -> Result<(), StoreError> {
+        let mut incarnations = self.incarnations.lock().clone();
+        incarnations.groups.insert(group.to_string(), incarnation);
+        write_checked(&self.file, &incarnations.encode_to_vec())?;
+        *self.incarnations.lock() = incarnations;
         Ok(())
     }
 }

@@ -19,15 +19,15 @@ pub const CATALOG_RULES: CatalogRules = CatalogRules {
     find_key_domain: domain_keys::find_key_domain,
 };
 
-/// The views in memory that the wide groups derive from their rows.
+/// The views in memory that the global groups derive from their rows.
 #[derive(Clone, Default)]
-pub(crate) struct WideViews {
+pub(crate) struct GlobalViews {
     pub(crate) control: Arc<ControlState>,
     pub(crate) catalog: Arc<ItemCatalog>,
     pub(crate) refusals: Arc<RefusalCounters>,
 }
 
-impl WideViews {
+impl GlobalViews {
     /// Builds the state machine of a group that spans domains.
     pub(crate) fn build_machine(self, id: &GroupId) -> Arc<dyn StateMachine> {
         match id {
@@ -70,7 +70,7 @@ mod tests {
 
     impl SignedCatalog {
         fn new() -> Self {
-            let machine = WideViews::default().build_machine(&GROUP);
+            let machine = GlobalViews::default().build_machine(&GROUP);
             Self { rows: BareReplica::new(&GROUP), machine, signer: test_signer("eu", 1) }
         }
 

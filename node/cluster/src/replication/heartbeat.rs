@@ -1,7 +1,7 @@
-//! The pulse of a group: the little that its replicas do while all is well.
+//! The heartbeat of a group: the little that its replicas do while all is well.
 //!
 //! openraft wakes each replica five times a heartbeat, only to look at its timers. So its ticks stay off while the
-//! leader is heard. Instead the leader asks its quorum for a confirmation once a pulse, which is also the heartbeat.
+//! leader is heard. Instead the leader asks its quorum for a confirmation at a fixed interval, which is the heartbeat.
 //! Followers learn their age from that confirmation, without another round. Ticks resume long before an election is
 //! due, so elections take as long as they would with ticks.
 
@@ -16,25 +16,29 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use super::RaftGroup;
 
 /// Twice this is within consent's second, and three times within the 1.5 s after which followers elect.
-const USERS_PULSE: Duration = Duration::from_millis(400);
-/// Groups that span domains elect after 4.5 s. It is a multiple of the other pulse, so that a node wakes once for both.
-const WIDE_PULSE: Duration = Duration::from_millis(1200);
-/// A follower that nobody reads asks at the last pulse before this age. The first read then asks by itself.
+const USERS_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
+/// Groups that span domains elect after 4.5 s. It is a multiple of the other interval, so that a node wakes once for
+/// both.
+const GLOBAL_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1200);
+/// A follower that nobody reads asks at the last heartbeat before this age. The first read then asks by itself.
 const IDLE_AGE_MAX: Duration = Duration::from_secs(2);
 /// No replica of a healthy group is older.
 pub(crate) const HEALTHY_AGE_MAX: Duration = Duration::from_secs(4);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) fn pulse_of(group: &GroupId) -> Duration {
-    if group.pinned_to().is_some() { USERS_PULSE } else { WIDE_PULSE }
+pub(super) fn heartbeat_interval(group: &GroupId) -> Duration {
+    if group.pinned_to().is_some() { USERS_HEARTBEAT_INTERVAL } else { GLOBAL_HEARTBEAT_INTERVAL }
 }
 
 /// Keeps a replica confirmed, and its ticks off while the leader is heard. Runs until it is cancelled.
-pub async fn run_pulse(group: Arc<RaftGroup>, started_at: Instant) {
+pub async fn run_heartbeat(group: Arc<RaftGroup>, started_at: Instant) {
     // Nodes that start together would ask together for ever, and hold up requests each time. Raft ids are random.
     let phase = u32::try_from(raft_id_to_node(*group.raft().node_id()) % 100).unwrap_or_default();
     let beats = || {
-        let mut beats = interval_at(started_at + USERS_PULSE * phase / 100, pulse_of(group.id()));
+        let mut beats = interval_at(
+            started_at + USERS_HEARTBEAT_INTERVAL * phase / 100,
+            heartbeat_interval(group.id()),
+        );
         beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
         beats
     };
@@ -53,10 +57,12 @@ async fn confirm_state(group: &RaftGroup, mut beats: Interval) {
     loop {
         beats.tick().await;
         let is_due = group.recent_read_age().is_some()
-            || group.staleness().is_none_or(|age| age + pulse_of(group.id()) > IDLE_AGE_MAX);
+            || group
+                .staleness()
+                .is_none_or(|age| age + heartbeat_interval(group.id()) > IDLE_AGE_MAX);
         let age_max = match group.is_leader() {
             true => Duration::ZERO,
-            false if is_due => pulse_of(group.id()) * 5 / 4,
+            false if is_due => heartbeat_interval(group.id()) * 5 / 4,
             false => continue,
         };
         if let Err(error) = group.confirm_state(age_max, CONFIRMATION_TIMEOUT).await {
