@@ -198,7 +198,7 @@ pub enum TokenRefusal {
     /// The issuer's keys are not known, so the token may well be right.
     #[error("the keys of the token's issuer can't be fetched: {problem}")]
     NoKeys {
-        /// The fault and its mend.
+        /// The fault and its remedy.
         problem: String,
     },
     /// The client app is not registered.

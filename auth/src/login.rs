@@ -226,11 +226,11 @@ mod tests {
             parameters: BTreeMap::new(),
         };
         let check = |claims: &Value| settings.check_id_claims(claims, "n", UnixMillis(900_000));
-        let sound = json!({"iss": "i", "aud": ["c"], "nonce": "n", "exp": 1000});
-        check(&sound).unwrap();
+        let valid = json!({"iss": "i", "aud": ["c"], "nonce": "n", "exp": 1000});
+        check(&valid).unwrap();
         let faults = json!({"iss": "x", "aud": ["x"], "azp": "x", "nonce": null, "exp": 800});
         for (claim, value) in faults.as_object().unwrap() {
-            let mut claims = sound.clone();
+            let mut claims = valid.clone();
             claims[claim] = value.clone();
             assert!(check(&claims).unwrap_err().to_string().ends_with(claim));
         }

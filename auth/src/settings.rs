@@ -200,7 +200,7 @@ impl Default for IssuerRules {
 pub struct SettingProblem {
     /// The setting, for example `tokens.issuer`.
     pub field: String,
-    /// The fault and its mend.
+    /// The fault and its remedy.
     pub problem: String,
 }
 

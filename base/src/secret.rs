@@ -37,14 +37,14 @@ pub enum FileError {
         mode: u32,
     },
     /// The file has the wrong content.
-    #[error("{} is not usable: {what}; {mend}", path.display())]
+    #[error("{} is not usable: {what}; {remedy}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
         /// The problem.
         what: String,
         /// Advice for fixing it.
-        mend: &'static str,
+        remedy: &'static str,
     },
 }
 
@@ -69,8 +69,8 @@ impl FileError {
     }
 
     /// Describes a file with the wrong content.
-    pub fn content(path: &Path, what: impl fmt::Display, mend: &'static str) -> Self {
-        Self::Content { path: path.to_owned(), what: what.to_string(), mend }
+    pub fn content(path: &Path, what: impl fmt::Display, remedy: &'static str) -> Self {
+        Self::Content { path: path.to_owned(), what: what.to_string(), remedy }
     }
 }
 

@@ -172,7 +172,7 @@ impl ProcessCertificates {
         .collect()
     }
 
-    /// Returns why peers refuse this process, and the mend.
+    /// Returns why peers refuse this process, and the remedy.
     #[must_use]
     pub fn find_refusal(&self) -> Option<String> {
         let refusal = self.verifier.check_own(&self.credentials).err()?;
@@ -188,14 +188,14 @@ impl ProcessCertificates {
         let expiries = self.expiries();
         let renews = expiries.iter().any(|end| end.certificate == "issuer");
         let ends = expiries.iter().filter_map(|end| {
-            let (what, days_min, mend) = match end.certificate {
+            let (what, days_min, remedy) = match end.certificate {
                 "own" if renews => ("the certificate", 0, "see why it is not renewed"),
                 "own" => ("the certificate", 30, "replace it with `bailiwick pki issue`"),
                 "issuer" => ("the issuing key", 14, "run `bailiwick cluster issuer`"),
                 _ => ("the domain's root", 180, "add a new one to trust.toml"),
             };
             let days = end.seconds_left / DAY_SECONDS;
-            (days < days_min).then(|| format!("{what} ends in {days} days: {mend}"))
+            (days < days_min).then(|| format!("{what} ends in {days} days: {remedy}"))
         });
         let state = self.state.lock();
         let reload = state

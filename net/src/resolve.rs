@@ -33,7 +33,7 @@ pub async fn resolve_address(address: &HostAddress) -> io::Result<Vec<SocketAddr
 /// Reads an address to listen on. A name is looked up once, and blocks meanwhile.
 ///
 /// # Errors
-/// The problem, and the mend.
+/// The problem, and the remedy.
 pub fn resolve_listen_address(text: &str) -> Result<SocketAddr, String> {
     let address: HostAddress = text.parse().map_err(|error| format!("`{text}`: {error}"))?;
     let found = std::net::ToSocketAddrs::to_socket_addrs(text).into_iter().flatten().min();
@@ -50,7 +50,7 @@ pub(crate) async fn dial_any<T, E: From<io::Error>, F: Future<Output = Result<T,
     select_ok(dials).await.map(|(connection, _)| connection)
 }
 
-/// Returns what is wrong with the name of one machine, and the mend.
+/// Returns what is wrong with the name of one machine, and the remedy.
 pub async fn find_name_problem(address: &HostAddress) -> Option<String> {
     match tokio::time::timeout(CHECK_TIMEOUT, resolve_address(address)).await {
         Ok(Ok(found)) => describe_ambiguity(address, &found),

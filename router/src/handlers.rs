@@ -93,7 +93,7 @@ impl RouterState {
     ) -> HandlerResult<v1::RecommendBatchResponse> {
         let (key, _) = admitted.server_key.as_ref().ok_or_else(refuse_without_key)?;
         batch.check()?;
-        check_batch_size(key, batch.requests.len(), admitted.patience)?;
+        check_batch_size(key, batch.requests.len(), admitted.request_timeout)?;
         let (mut answers, mut bytes) = (Vec::new(), 0);
         let is_answered = |it: &v1::RecommendResponse| {
             !it.error.as_ref().is_some_and(v1::BatchError::is_deferral)
@@ -106,7 +106,7 @@ impl RouterState {
             };
             let rest = batch.requests.iter().skip(answers.len());
             let requests = Vec::from_iter(rest.take_while(fits).cloned());
-            let deadline = admitted.started_at + admitted.patience;
+            let deadline = admitted.started_at + admitted.request_timeout;
             self.key_quotas.wait_for_turn(key, requests.len() as u32, deadline).await?;
             let part: v1::RecommendBatchResponse = self
                 .forward(admitted, &v1::RecommendBatchRequest { requests })

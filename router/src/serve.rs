@@ -272,12 +272,12 @@ fn configure_http(settings: &ListenerConfig) -> auto::Builder<TokioExecutor> {
 struct FirstRequestTimeout<T> {
     io: T,
     asked: Arc<AtomicBool>,
-    patience: Pin<Box<Sleep>>,
+    timer: Pin<Box<Sleep>>,
 }
 
 impl<T> FirstRequestTimeout<T> {
-    fn new(io: T, asked: Arc<AtomicBool>, patience: Duration) -> Self {
-        Self { io, asked, patience: Box::pin(sleep(patience)) }
+    fn new(io: T, asked: Arc<AtomicBool>, within: Duration) -> Self {
+        Self { io, asked, timer: Box::pin(sleep(within)) }
     }
 }
 
@@ -289,7 +289,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for FirstRequestTimeout<T> {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.io).poll_read(cx, buf);
         let waits = read.is_pending() && !self.asked.load(Ordering::Relaxed);
-        if waits && self.patience.as_mut().poll(cx).is_ready() {
+        if waits && self.timer.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         read

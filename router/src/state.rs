@@ -163,7 +163,7 @@ impl RouterState {
         }
         let admitted = self.admit_by_headers(operation, head)?;
         if let Some((key, _)) = &admitted.server_key {
-            let deadline = admitted.started_at + QUOTA_WAIT_MAX.min(admitted.patience);
+            let deadline = admitted.started_at + QUOTA_WAIT_MAX.min(admitted.request_timeout);
             self.key_quotas.wait_for_turn(key, 1, deadline).await?;
         }
         Ok(admitted)
@@ -201,7 +201,7 @@ impl RouterState {
             .verify_bearer(operation, token, headers, &location, received_at)
             .map_err(Rejection::Failed)?;
         let default = operation.default_timeout(self.config.limits.request_timeout);
-        let patience = admitted_request::timeout(headers)?.unwrap_or(default);
+        let request_timeout = admitted_request::timeout(headers)?.unwrap_or(default);
         let mut admitted = AdmittedRequest {
             operation,
             standing,
@@ -213,7 +213,7 @@ impl RouterState {
             request_id: admitted_request::generate_request_id(),
             started_at,
             received_at,
-            patience,
+            request_timeout,
             route: RequestRoute::Unavailable,
             home_edge: None,
         };

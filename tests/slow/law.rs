@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::BINARY;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const GROUNDS: &str = "--reason repealed --citation §2";
 const STRICTER_RULE: &str = "[[rules]]\nat_most = 'explicit_only'\ncite = '§ 1'\nstatus = 'firm'\n";
 
@@ -93,7 +93,7 @@ impl StaffDesk {
             let draft = self.run_json(&format!("status {id}"));
             (draft["state"] == "active").then_some(()).ok_or(draft.to_string())
         };
-        eventually("the start", PATIENCE, has_started).await;
+        eventually("the start", WAIT_TIMEOUT, has_started).await;
     }
 }
 
@@ -160,7 +160,7 @@ async fn shorten_a_time(desk: &StaffDesk) {
     let has_expired = || async {
         (count_after_compact().await == 0).then_some(()).ok_or("it is kept".to_owned())
     };
-    eventually("the review has reached the leader", PATIENCE, has_expired).await;
+    eventually("the review has reached the leader", WAIT_TIMEOUT, has_expired).await;
 }
 
 async fn tighten(desk: &StaffDesk) {
@@ -182,7 +182,7 @@ async fn tighten(desk: &StaffDesk) {
             .then_some(())
             .ok_or(effect["changed_decisions"].to_string())
     };
-    eventually("the logged decisions", PATIENCE, has_counts).await;
+    eventually("the logged decisions", WAIT_TIMEOUT, has_counts).await;
     for (step, code, words) in [
         ("approve --yes --as ben", 4, "needs `submitted`"),
         ("submit", 2, "--as ada"),
@@ -237,7 +237,7 @@ async fn host_and_lose_a_pack(desk: &StaffDesk) {
         (user.client_at("eu"), ["granted", "refused"].map(|word| json!({"consent": word})));
     let is_hosted =
         || async { client.put::<_, v1::Consent>(put, &grant).await.map_err(|why| why.to_string()) };
-    eventually("the router knows the host", PATIENCE, is_hosted).await;
+    eventually("the router knows the host", WAIT_TIMEOUT, is_hosted).await;
     let status = desk.run_json("status");
     let versions = status["packs"].as_array().unwrap().iter().filter(|own| own["pack"] == "JP");
     for version in versions {

@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::BINARY;
 use crate::audit::run_audit;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs an operator's command, and returns the last line that it prints.
 fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
@@ -32,7 +32,7 @@ fn operate(cluster: &Cluster, words: &str) -> Result<String, String> {
 /// The command fails while a group elects its leader.
 async fn back_up(cluster: &Cluster, domain: &str) {
     let words = format!("backup now --domain {domain}");
-    eventually("the backup", PATIENCE, || async { operate(cluster, &words) }).await;
+    eventually("the backup", WAIT_TIMEOUT, || async { operate(cluster, &words) }).await;
 }
 
 /// Copies a folder over another. A running node may rename its unfinished files meanwhile.
@@ -67,7 +67,7 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
         assert!(!report.slices[0].clean, "no file of eu was rewritten");
         report.slices[0].done.then_some(()).ok_or(format!("{:?}", report.slices))
     };
-    eventually("eu has erased the slice", PATIENCE, look).await;
+    eventually("eu has erased the slice", WAIT_TIMEOUT, look).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,7 +83,7 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
         joe.send_events("eu", &json!([{"id": "1", "kind": "like", "item": "a"}])).await?;
         (count_events_in_eu(&joe).await == 1).then_some(()).ok_or("not yet".to_owned())
     };
-    eventually("the slice has the like", PATIENCE, send_like).await;
+    eventually("the slice has the like", WAIT_TIMEOUT, send_like).await;
     let key = operate(&cluster, "key create shop --domain eu").unwrap();
     for domain in ["eu", "us", "in"] {
         back_up(&cluster, domain).await;

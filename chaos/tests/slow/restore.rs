@@ -13,7 +13,7 @@ use bailiwick_tests::wait::eventually;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-chaos");
 const ROUNDS: u64 = 3;
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 struct RealHost(Cluster);
 
@@ -89,7 +89,7 @@ async fn after_the_whole_workload_a_restored_cluster_has_all_that_the_lost_one_h
     assert_eq!(shop.list_wrong_refusals(), []);
     assert_eq!(shop.find_lost_writes().await, []);
     // Erasures and buffered events may still be under way, so the data must be the same on both sides of the backup.
-    let (stored, _) = eventually("a backup of settled data", PATIENCE, || async {
+    let (stored, _) = eventually("a backup of settled data", WAIT_TIMEOUT, || async {
         let before = shop.describe_stored_data().await?;
         for domain in ["eu", "us", "in"] {
             shop.host.operate(&format!("backup now --domain {domain}")).await?;

@@ -151,14 +151,14 @@ impl OperatorSession {
         }
         let asked = FuturesUnordered::from_iter(contacts.into_iter().map(|node| self.ask(node)));
         let survey = choose_survey(asked).await.map_err(|last| {
-            let mend = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
+            let remedy = if matches!(last, Some(OperationError::ExpiredCertificate { .. })) {
                 "follow `All certificates have ended` in the runbook"
             } else {
                 "check that one runs, or name it with --node"
             };
             let last = last.map(|error| error.to_string()).unwrap_or_default();
             OperationError::refused(format!(
-                "no node of {} answers ({last}): {mend}",
+                "no node of {} answers ({last}): {remedy}",
                 self.domain()
             ))
         })?;

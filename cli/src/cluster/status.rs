@@ -83,7 +83,7 @@ fn describe_holders(group: &v1::GroupStatus) -> String {
     }
 }
 
-/// Returns the faults, each with its mend.
+/// Returns the faults, each with its remedy.
 fn list_faults(status: &v1::ClusterStatus, start_failures: &StartFailures) -> Vec<String> {
     let mut faults = status.placement_violations.clone();
     let nodes = status

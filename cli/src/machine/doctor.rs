@@ -41,13 +41,13 @@ struct DoctorReport {
 }
 
 impl DoctorReport {
-    fn record(&mut self, sound: impl Display, problems: impl IntoIterator<Item = impl Display>) {
+    fn record(&mut self, healthy: impl Display, problems: impl IntoIterator<Item = impl Display>) {
         let count = problems
             .into_iter()
             .inspect(|problem| print_line(format_args!("MEND  {problem}")))
             .count();
         if count == 0 {
-            print_line(format_args!("ok    {sound}"));
+            print_line(format_args!("ok    {healthy}"));
         }
         self.problem_count += count;
     }
@@ -151,8 +151,8 @@ impl DoctorReport {
             );
         }
         if let Some(disk) = config.data_dir.ancestors().find_map(DiskSpace::measure) {
-            let sound = format!("the data disk has {} MiB free", disk.free_bytes >> 20);
-            self.record(sound, disk.find_problem().map(|problem| problem.text));
+            let healthy = format!("the data disk has {} MiB free", disk.free_bytes >> 20);
+            self.record(healthy, disk.find_problem().map(|problem| problem.text));
         }
         let seeds = config.seeds.iter().map(|seed| &seed.peer_address);
         self.check_names(config.advertise_peers.iter().chain(seeds).collect()).await;

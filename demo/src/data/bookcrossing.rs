@@ -218,15 +218,15 @@ fn parse_event(
     isbn: ColumnRef,
     rating: ColumnRef,
 ) -> Result<v1::Event, DataError> {
-    let mend = "write 0 to 10, or nothing";
+    let remedy = "write 0 to 10, or nothing";
     let value: u8 = match row.non_empty_text(rating) {
-        Some(_) => row.parse_value(rating, mend)?,
+        Some(_) => row.parse_value(rating, remedy)?,
         None => 0,
     };
     let (kind, value) = match value {
         0 => ("view", None),
         1..=10 => ("rate", Some(f64::from(value) / 2.0)),
-        _ => return Err(row.value_error(rating, mend)),
+        _ => return Err(row.value_error(rating, remedy)),
     };
     let id = format!("bx-{user}-{}", row.text(isbn));
     // An item's id may be as long as an event's id, which contains it here.

@@ -54,7 +54,7 @@ pub enum DataError {
         reason: String,
     },
     /// A row can't be split into its values.
-    #[error("{file}, line {line}: {problem}; {mend}")]
+    #[error("{file}, line {line}: {problem}; {remedy}")]
     InvalidRow {
         /// The file.
         file: String,
@@ -63,7 +63,7 @@ pub enum DataError {
         /// The cause.
         problem: String,
         /// The way to fix it.
-        mend: &'static str,
+        remedy: &'static str,
     },
     /// The header lacks a column.
     #[error("{file}, line 1: no column `{column}` (found: {found}); name it in the header line")]
@@ -76,7 +76,7 @@ pub enum DataError {
         found: String,
     },
     /// A value is not valid.
-    #[error("{file}, line {line}: {column} is `{value}`; {mend}")]
+    #[error("{file}, line {line}: {column} is `{value}`; {remedy}")]
     InvalidValue {
         /// The file.
         file: String,
@@ -87,7 +87,7 @@ pub enum DataError {
         /// The value, shortened.
         value: String,
         /// The way to fix it.
-        mend: String,
+        remedy: String,
     },
     /// A file has more rows than a run can hold.
     #[error("{file} has more than {max} rows: cut it")]
@@ -138,8 +138,8 @@ impl DataError {
     pub(crate) fn row_and_reason(&self) -> Option<(u64, String)> {
         match self {
             Self::InvalidRow { line, problem, .. } => Some((*line, problem.clone())),
-            Self::InvalidValue { line, column, mend, .. } => {
-                Some((*line, format!("{column}: {mend}")))
+            Self::InvalidValue { line, column, remedy, .. } => {
+                Some((*line, format!("{column}: {remedy}")))
             }
             _ => None,
         }

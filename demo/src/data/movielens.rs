@@ -204,9 +204,9 @@ fn read_ratings(table: TableReader, dataset: &mut Dataset) -> Result<(), DataErr
 }
 
 fn parse_timestamp(row: &TableRow<'_>, column: ColumnRef) -> Result<String, DataError> {
-    let mend = "write seconds since 1970";
-    let seconds: i64 = row.parse_value(column, mend)?;
+    let remedy = "write seconds since 1970";
+    let seconds: i64 = row.parse_value(column, remedy)?;
     let timestamp =
-        jiff::Timestamp::from_second(seconds).map_err(|_| row.value_error(column, mend))?;
+        jiff::Timestamp::from_second(seconds).map_err(|_| row.value_error(column, remedy))?;
     Ok(timestamp.to_string())
 }

@@ -108,10 +108,10 @@ impl TrainTestSplit {
         let mut table = TableReader::open(LineReader::from_file(path)?)?;
         let (user, item) = (table.require_column("user")?, table.require_column("item")?);
         while let Some(row) = table.next_row()? {
-            let mend = "number users and items as in train.tsv.gz";
-            let user_index: usize = row.parse_value(user, mend)?;
-            let item = row.parse_value(item, mend)?;
-            let slate = slates.get_mut(user_index).ok_or_else(|| row.value_error(user, mend))?;
+            let remedy = "number users and items as in train.tsv.gz";
+            let user_index: usize = row.parse_value(user, remedy)?;
+            let item = row.parse_value(item, remedy)?;
+            let slate = slates.get_mut(user_index).ok_or_else(|| row.value_error(user, remedy))?;
             if slate.len() < most && !slate.contains(&item) {
                 slate.push(item);
             }
@@ -200,11 +200,11 @@ impl TrainTestSplit {
         let (user, item) = (table.require_column("user")?, table.require_column("item")?);
         let (mut pairs, mut highest) = (Vec::new(), (0, 0));
         while let Some(row) = table.next_row()? {
-            let mend = "number users and items from 0, below 16 million";
-            let user_index: usize = row.parse_value(user, mend)?;
-            let number: u32 = row.parse_value(item, mend)?;
+            let remedy = "number users and items from 0, below 16 million";
+            let user_index: usize = row.parse_value(user, remedy)?;
+            let number: u32 = row.parse_value(item, remedy)?;
             if user_index >= 1 << 24 || number >= 1 << 24 {
-                return Err(row.value_error(user, mend));
+                return Err(row.value_error(user, remedy));
             }
             highest = highest.max((user_index.max(number as usize), row.line()));
             pairs.push((user_index, number));
@@ -215,7 +215,7 @@ impl TrainTestSplit {
                 file: path.display().to_string(),
                 line,
                 problem: "the numbers have large gaps".to_owned(),
-                mend: "number users and items from 0, without gaps",
+                remedy: "number users and items from 0, without gaps",
             });
         }
         for (user_index, number) in pairs {

@@ -179,20 +179,20 @@ fn a_statement_counts_once_and_only_as_it_was_signed() {
 #[test]
 fn a_pack_at_fault_is_refused_before_it_is_stored() {
     let mut cluster = TestCluster::new();
-    let sound = germany(3, "contextual");
+    let valid = germany(3, "contextual");
     for (source, words) in [
         (lax_pack("pack = 'EU'\ninherits = 'EU-DE'"), "do not fit together"),
         (lax_pack("pack = 'EU-XX'\ninherits = 'EU'\ncodes = ['DE']"), "do not fit together"),
-        (sound.replace("years = 16", "years = 12"), "do not fit together"),
-        (sound.replace("2024-02-17", "2020-01-01"), "would never hold"),
-        (sound.replace("EU-DE", "\u{415}U-DE"), "source"),
-        (format!("{sound}x = {}", "[".repeat(20_000)), "source"),
-        (format!("{sound}#{}", "x".repeat(10 << 20)), "larger than"),
+        (valid.replace("years = 16", "years = 12"), "do not fit together"),
+        (valid.replace("2024-02-17", "2020-01-01"), "would never hold"),
+        (valid.replace("EU-DE", "\u{415}U-DE"), "source"),
+        (format!("{valid}x = {}", "[".repeat(20_000)), "source"),
+        (format!("{valid}#{}", "x".repeat(10 << 20)), "larger than"),
         (germany(1, "contextual"), "has had version 2"),
     ] {
         assert_refused(cluster.draft_pack(&source), words);
     }
-    cluster.tighten(&format!("\u{feff}{}", sound.replace('\n', "\r\n")));
+    cluster.tighten(&format!("\u{feff}{}", valid.replace('\n', "\r\n")));
     assert_eq!(cluster.answer_in("DE"), "contextual@eu");
 }
 

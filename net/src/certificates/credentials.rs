@@ -21,7 +21,7 @@ use super::CertificateDetails;
 use super::trust::{CERTIFICATE_FILE, KEY_FILE, chain_to_pem, der_to_pem, read_certificates};
 use crate::ProcessIdentity;
 
-const MEND: &str = "issue it again with `bailiwick pki issue`, or join with a new invitation";
+const REMEDY: &str = "issue it again with `bailiwick pki issue`, or join with a new invitation";
 
 /// The certificate that each new handshake shows.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl TlsCredentials {
     /// A [`FileError`] that names the wrong file. It is also an error if other users than the owner may read the key.
     pub fn load(dir: &Path) -> Result<Self, FileError> {
         Self::from_der(read_credentials(dir)?)
-            .map_err(|what| FileError::content(&dir.join(CERTIFICATE_FILE), what, MEND))
+            .map_err(|what| FileError::content(&dir.join(CERTIFICATE_FILE), what, REMEDY))
     }
 
     /// Takes credentials that are in no file.
@@ -135,7 +135,7 @@ impl TlsCredentials {
 pub(crate) fn read_private_key(path: &Path) -> Result<Vec<u8>, FileError> {
     let pem = secret::read(path)?;
     let key = PrivateKeyDer::from_pem_slice(strip_byte_order_mark(pem.expose()));
-    Ok(key.map_err(|error| FileError::content(path, error, MEND))?.secret_der().to_vec())
+    Ok(key.map_err(|error| FileError::content(path, error, REMEDY))?.secret_der().to_vec())
 }
 
 /// Reads `cert.pem` and `key.pem` in `dir`, whatever they are for.

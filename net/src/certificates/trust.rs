@@ -167,9 +167,9 @@ impl TrustBundle {
     fn check_distinct_keys(&self, path: &Path) -> Result<(), FileError> {
         let mut cas: BTreeMap<Vec<u8>, &DomainId> = BTreeMap::new();
         let mut receipt_keys: BTreeMap<[u8; 32], &DomainId> = BTreeMap::new();
-        let shared = |key: &str, other: &DomainId, domain: &DomainId, mend| {
+        let shared = |key: &str, other: &DomainId, domain: &DomainId, remedy| {
             let what = format!("one {key} speaks for both {other} and {domain}");
-            Err(FileError::content(path, what, mend))
+            Err(FileError::content(path, what, remedy))
         };
         for (domain, trust) in &self.domains {
             for ca in &trust.ca {
@@ -179,8 +179,8 @@ impl TrustBundle {
                 }
             }
             if let Some(other) = receipt_keys.insert(trust.receipt_key, domain) {
-                let mend = "give each domain its own receipt_key";
-                return shared("receipt_key", other, domain, mend);
+                let remedy = "give each domain its own receipt_key";
+                return shared("receipt_key", other, domain, remedy);
             }
         }
         Ok(())
@@ -266,8 +266,9 @@ pub(crate) fn read_ca(
         // TLS reads only the name and the key of a CA. It never looks at the date.
         if let Some(date) = expiry_date_if_past(&parse_certificate(path, certificate)?, now) {
             let what = format!("the CA expired on {date}");
-            let mend = "put the domain's new CA there, or take the file out of `ca` in trust.toml";
-            return Err(FileError::content(path, what, mend));
+            let remedy =
+                "put the domain's new CA there, or take the file out of `ca` in trust.toml";
+            return Err(FileError::content(path, what, remedy));
         }
     }
     Ok(certificates)
@@ -292,10 +293,10 @@ pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'stati
     let pem = std::fs::read(path).map_err(FileError::io("read", path))?;
     let pem = strip_byte_order_mark(&pem);
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let mend = "it should hold certificates as PEM";
-    let certificates = certificates.map_err(|error| FileError::content(path, error, mend))?;
+    let remedy = "it should hold certificates as PEM";
+    let certificates = certificates.map_err(|error| FileError::content(path, error, remedy))?;
     if certificates.is_empty() {
-        return Err(FileError::content(path, "no certificate in it", mend));
+        return Err(FileError::content(path, "no certificate in it", remedy));
     }
     Ok(certificates)
 }

@@ -79,7 +79,7 @@ pub struct BackupSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The folder or the bucket refuses.
-    #[error("the place of the backup refuses: {0}; {mend}", mend = advise_on_refusal(.0))]
+    #[error("the place of the backup refuses: {0}; {remedy}", remedy = advise_on_refusal(.0))]
     Refused(String),
     /// An object is missing, cut or changed.
     #[error("{name} in the backup {what}")]

@@ -125,12 +125,12 @@ mod tests {
     fn half_a_pair_of_variables_does_not_take_the_role_of_the_machine() {
         let check = |names: &[&str]| check_credentials(|name| names.contains(&name));
         assert!(check(&["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"]).is_ok());
-        for (names, mend) in [
+        for (names, remedy) in [
             (&["AWS_WEB_IDENTITY_TOKEN_FILE"][..], "set AWS_ROLE_ARN"),
             (&["AWS_CONTAINER_CREDENTIALS_FULL_URI"], "set AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
             (&[], "AWS_METADATA_ENDPOINT"),
         ] {
-            assert!(check(names).unwrap_err().to_string().contains(mend), "{names:?}");
+            assert!(check(names).unwrap_err().to_string().contains(remedy), "{names:?}");
         }
     }
 

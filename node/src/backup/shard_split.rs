@@ -69,14 +69,14 @@ impl GroupLayout {
                 format!("the domain has {stated} users groups by now: add --groups {stated}");
             return Err(BackupError::other(words));
         }
-        let mend = match (self.may_divide, wanted > 0 && wanted.is_multiple_of(stored)) {
+        let remedy = match (self.may_divide, wanted > 0 && wanted.is_multiple_of(stored)) {
             (may_divide, true) if may_divide || stored == wanted => return Ok(()),
             (true, _) => format!("--groups must be a multiple of {stored}"),
             (false, true) => format!("set `users_groups` as it was, or add --groups {wanted}"),
             (false, false) => "set `users_groups` as it was".to_owned(),
         };
         Err(BackupError::other(format!(
-            "the backup has {stored} users groups, not {wanted}: {mend}"
+            "the backup has {stored} users groups, not {wanted}: {remedy}"
         )))
     }
 

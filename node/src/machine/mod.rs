@@ -65,7 +65,7 @@ impl DiskSpace {
         })
     }
 
-    /// Returns what is wrong with the disk, and the mend.
+    /// Returns what is wrong with the disk, and the remedy.
     #[must_use]
     pub fn find_problem(self) -> Option<NodeProblem> {
         let free = format!("the data disk has {} MiB free", self.free_bytes >> 20);

@@ -14,7 +14,7 @@ pub enum Severity {
 pub struct NodeProblem {
     /// The kind of problem. It stays the same while the numbers in the text change.
     pub topic: &'static str,
-    /// The problem and its mend.
+    /// The problem and its remedy.
     pub text: String,
     /// The severity.
     pub severity: Severity,

@@ -36,7 +36,7 @@ impl HolderClient {
             return ForwardOutcome::Declined;
         }
         let group = self.group.to_string();
-        let Some(holder) = self.list_holders(&group).into_iter().find(|it| it.is_sound) else {
+        let Some(holder) = self.list_holders(&group).into_iter().find(|it| it.is_healthy) else {
             return ForwardOutcome::Declined;
         };
         let call = ForwardedCall {

@@ -37,7 +37,7 @@ const DOUBT_TIME: Duration = Duration::from_secs(10);
 pub(super) struct GroupHolder {
     pub(super) node: NodeId,
     /// It serves the group, has a link, and has not failed lately.
-    pub(super) is_sound: bool,
+    pub(super) is_healthy: bool,
 }
 
 /// Calls the nodes that hold one users group.
@@ -62,8 +62,8 @@ impl HolderClient {
         self.failed_at.lock().insert(holder, Instant::now());
     }
 
-    /// Returns the peers that have the group. Sound ones come first, and among them those of this region. Each node begins
-    /// at another one.
+    /// Returns the peers that have the group. Healthy ones come first, and among them those of this region. Each node
+    /// begins at another one.
     pub(super) fn list_holders(&self, name: &String) -> Vec<GroupHolder> {
         let peers = self.statuses.select_peers(|hello| {
             hello.stays.contains_key(name).then(|| hello.served_groups.contains(name))
@@ -72,14 +72,14 @@ impl HolderClient {
         let mut failed_at = self.failed_at.lock();
         failed_at.retain(|_, at| at.elapsed() < DOUBT_TIME);
         let judge = |(serves, peer): (bool, NodeId)| {
-            let is_sound = serves && !failed_at.contains_key(&peer) && self.mesh.has_link(&peer);
-            GroupHolder { node: peer, is_sound }
+            let is_healthy = serves && !failed_at.contains_key(&peer) && self.mesh.has_link(&peer);
+            GroupHolder { node: peer, is_healthy }
         };
         let domestic = peers.into_iter().filter(|(_, peer)| peer.domain == own.domain);
         let mut holders = Vec::from_iter(domestic.map(judge));
-        holders.sort_by_key(|GroupHolder { node: peer, is_sound }| {
+        holders.sort_by_key(|GroupHolder { node: peer, is_healthy }| {
             let is_far = view.nodes.get(peer).is_none_or(|it| it.site.region != own.region);
-            (!is_sound, !self.mesh.has_link(peer), is_far, peer.name < own.name)
+            (!is_healthy, !self.mesh.has_link(peer), is_far, peer.name < own.name)
         });
         holders
     }
@@ -117,10 +117,10 @@ impl HolderClient {
                 && answer.cluster_id == self.control.view().cluster_id;
             is_enough.then_some((turn, answer))
         };
-        let patience = if request.is_scan { limit / 4 } else { SILENCE_MAX };
+        let silence_timeout = if request.is_scan { limit / 4 } else { SILENCE_MAX };
         loop {
             calls.extend(holders.next().map(&ask));
-            match timeout(patience, calls.next()).await {
+            match timeout(silence_timeout, calls.next()).await {
                 Ok(Some(Some((turn, answer)))) => {
                     listed.iter().take(turn).for_each(|slow| self.note_failure(slow.node.clone()));
                     return Some(answer);

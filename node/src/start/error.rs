@@ -129,7 +129,7 @@ impl StartError {
             let shared = cause.downcast_ref::<Arc<io::Error>>();
             shared.map(Arc::as_ref).or_else(|| cause.downcast_ref())
         });
-        let mend = match refusal.map(io::Error::kind) {
+        let remedy = match refusal.map(io::Error::kind) {
             Some(io::ErrorKind::ReadOnlyFilesystem) => {
                 "; mount the disk for writing, or replace the node"
             }
@@ -140,7 +140,7 @@ impl StartError {
             }
             _ => "",
         };
-        format!("{self}{mend}")
+        format!("{self}{remedy}")
     }
 
     /// The kind of failure.

@@ -104,7 +104,7 @@ impl Upkeep {
         shard: &UserShard,
         order: ScanOrder,
     ) -> Result<u64, Failure> {
-        self.mend_links(shard, order).await?;
+        self.repair_links(shard, order).await?;
         let (mut after, mut expired, mut unreadable) = (None, 0, 0);
         // A group's first scan only converts.
         let last = read_last_scan(shard.group.reader())?;
@@ -235,12 +235,12 @@ impl Upkeep {
 
     /// Shares the word of each guest of a group and its account. A request may have broken off, and release 0.3 shared
     /// only at a merge.
-    async fn mend_links(&self, shard: &UserShard, order: ScanOrder) -> Result<(), Failure> {
+    async fn repair_links(&self, shard: &UserShard, order: ScanOrder) -> Result<(), Failure> {
         let mut after = None;
         loop {
             let (began, users) = (Instant::now(), list_merged_users(shard.group.reader(), after)?);
             for user in &users {
-                if let Err(failure) = self.parts.users.mend_link(*user).await {
+                if let Err(failure) = self.parts.users.repair_link(*user).await {
                     tracing::debug!(%failure, "the link of a guest waits for the next scan");
                 }
                 tokio::task::yield_now().await;

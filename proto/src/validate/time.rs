@@ -21,11 +21,11 @@ pub(super) fn parse_time(path: &str, found: Option<&str>) -> ValidationResult<Op
         return Ok(None);
     }
     let time = parse_timestamp(text).ok_or_else(|| {
-        let mend = match text.parse::<DateTime>() {
+        let remedy = match text.parse::<DateTime>() {
             Ok(_) => "it lacks its time zone; add Z for UTC, or an offset such as +01:00",
             Err(_) => "it must be an RFC 3339 time such as 2026-11-22T10:00:00Z",
         };
-        Failure::invalid_field(path, format!("{path} is `{}`, {mend}", shorten_for_message(text)))
+        Failure::invalid_field(path, format!("{path} is `{}`, {remedy}", shorten_for_message(text)))
     })?;
     Ok(Some(UnixMillis(time.as_millisecond())))
 }

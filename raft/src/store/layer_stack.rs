@@ -32,7 +32,7 @@ impl LayerStack {
         Self { snapshot, ..Self::default() }
     }
 
-    /// Opens the layers that follow from the snapshot, as far as they are sound. Returns them with their state.
+    /// Opens the layers that follow from the snapshot, as far as they are valid. Returns them with their state.
     pub(super) fn open(
         group_dir: &Path,
         snapshot: Option<Arc<SnapshotTable>>,

@@ -42,7 +42,7 @@ pub(crate) struct AdmittedRequest {
     pub(crate) started_at: Instant,
     /// The wall-clock time of arrival.
     pub(crate) received_at: UnixMillis,
-    pub(crate) patience: Duration,
+    pub(crate) request_timeout: Duration,
     pub(crate) route: RequestRoute,
     pub(crate) home_edge: Option<String>,
 }

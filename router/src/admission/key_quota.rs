@@ -16,10 +16,10 @@ const BURST_TIME: Duration = Duration::from_secs(1);
 pub(crate) fn check_batch_size(
     key: &KeyUse,
     lists: usize,
-    patience: Duration,
+    request_timeout: Duration,
 ) -> Result<(), Failure> {
     let KeyUse { name, quota, .. } = key;
-    let most = ((BURST_TIME + patience) * *quota).as_secs();
+    let most = ((BURST_TIME + request_timeout) * *quota).as_secs();
     if lists as u64 <= most {
         return Ok(());
     }

@@ -137,14 +137,14 @@ fn a_damaged_file_is_named_when_it_is_loaded() {
     let mut wrong_pointer = world.clone();
     wrong_pointer[8] = 0xff;
     let networks = build_database([(); 3].map(|()| json!({"organization": "Example"})));
-    for (content, mend) in [
+    for (content, remedy) in [
         (&world[..world.len() / 2], "download it again"),
         (&wrong_pointer, "download it again"),
         (&[], "download it again"),
         (&networks, "names no countries"),
     ] {
         let problem = open(folder.path(), content).unwrap_err();
-        assert!(problem.contains("places.mmdb") && problem.contains(mend), "{problem}");
+        assert!(problem.contains("places.mmdb") && problem.contains(remedy), "{problem}");
     }
 }
 

@@ -4,7 +4,7 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::tests::fake_node::{PATIENCE, Script, rig, rig_with};
+use crate::tests::fake_node::{Script, WAIT_TIMEOUT, rig, rig_with};
 
 pub(super) async fn raw(address: std::net::SocketAddr, head: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -27,7 +27,7 @@ pub(super) async fn head(stream: &mut TcpStream) -> String {
             found.push(stream.read_u8().await.unwrap());
         }
     };
-    tokio::time::timeout(PATIENCE, read).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, read).await.unwrap();
     String::from_utf8(found).unwrap()
 }
 
@@ -166,14 +166,14 @@ async fn a_stop_answers_what_is_under_way() {
     let release_when_closed = async {
         let began = Instant::now();
         while TcpStream::connect(address).await.is_ok() {
-            assert!(began.elapsed() < PATIENCE, "the port stays open");
+            assert!(began.elapsed() < WAIT_TIMEOUT, "the port stays open");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         drop(hold);
     };
     let stop = async move {
         rig.until(|rig| !rig.seen("recommend").is_empty()).await;
-        tokio::join!(rig.router.stop(PATIENCE), release_when_closed).0
+        tokio::join!(rig.router.stop(WAIT_TIMEOUT), release_when_closed).0
     };
     let (answer, late) = tokio::join!(request, stop);
     assert_eq!(answer.unwrap().status(), 200);

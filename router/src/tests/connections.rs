@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::tests::bounds::{head, raw, reply};
-use crate::tests::fake_node::{PATIENCE, rig, rig_with};
+use crate::tests::fake_node::{WAIT_TIMEOUT, rig, rig_with};
 
 const REQUEST: &str = "GET /v1/nothing HTTP/1.1\nhost: x\n\n";
 const LAST_REQUEST: &str = "GET /v1/nothing HTTP/1.1\nhost: x\nconnection: close\n\n";
@@ -56,7 +56,7 @@ async fn one_address_can_not_take_all_connections_unless_it_is_a_proxy() {
         let mut third = TcpStream::connect(rig.router.public_address()).await.unwrap();
         // The router may have closed the connection before this is written.
         let _ = third.write_all(LAST_REQUEST.replace('\n', "\r\n").as_bytes()).await;
-        let found = reply(&mut third, PATIENCE).await;
+        let found = reply(&mut third, WAIT_TIMEOUT).await;
         assert_eq!(found.lines().next().unwrap_or_default(), expected, "{proxies:?}");
         drop(open);
         rig.end().await;

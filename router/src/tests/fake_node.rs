@@ -35,7 +35,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::*;
 
 /// The time limit of a wait that is not under test. A busy machine is slow, and only a broken router takes longer.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reaction of a node to every call.
 #[derive(Clone)]
@@ -280,7 +280,7 @@ struct PlainTcp;
 impl NodeConnector for PlainTcp {
     fn open_channel(&self, node: &NodeAddress) -> Result<Channel, String> {
         let endpoint = Endpoint::try_from(format!("http://{}", node.address)).unwrap();
-        Ok(endpoint.tcp_nodelay(true).connect_timeout(PATIENCE).connect_lazy())
+        Ok(endpoint.tcp_nodelay(true).connect_timeout(WAIT_TIMEOUT).connect_lazy())
     }
 }
 
@@ -321,7 +321,7 @@ pub(super) async fn rig_with(
         edge_urls: BTreeMap::new(),
         address_places: None,
         trusted_proxies: Vec::new(),
-        limits: RouterLimits { request_timeout: PATIENCE, ..RouterLimits::default() },
+        limits: RouterLimits { request_timeout: WAIT_TIMEOUT, ..RouterLimits::default() },
     };
     change(&mut routing);
     let local = || TcpListener::bind("127.0.0.1:0");
@@ -398,7 +398,7 @@ impl Rig {
     pub(super) async fn until(&self, done: impl Fn(&Self) -> bool) {
         let began = Instant::now();
         while !done(self) {
-            assert!(began.elapsed() < PATIENCE, "{:?}", self.router.unready_reasons());
+            assert!(began.elapsed() < WAIT_TIMEOUT, "{:?}", self.router.unready_reasons());
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }

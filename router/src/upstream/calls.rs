@@ -64,7 +64,7 @@ impl RouterState {
         messages: Vec<Bytes>,
         version: CallVersion,
     ) -> Result<Box<dyn AnyAnswer>, CodedFailure> {
-        let deadline = Instant::now() + admitted.patience;
+        let deadline = Instant::now() + admitted.request_timeout;
         let version = version.max(admitted.version_needed());
         let _permit = self.acquire_permit(admitted, deadline).await?;
         let effect = admitted.operation.effect();
@@ -181,7 +181,7 @@ fn attempt_timeout(
         // INVARIANT: no second write begins while the first may still be in progress.
         (CallEffect::Write, _) => left,
         (CallEffect::Read, Some(AttemptRank::FirstOfSeveral)) => {
-            left.saturating_sub(admitted.patience / 2)
+            left.saturating_sub(admitted.request_timeout / 2)
         }
         (CallEffect::Read, _) if others.is_none_or(<[_]>::is_empty) => left,
         (CallEffect::Read, _) => left / 2,

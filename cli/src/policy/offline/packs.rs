@@ -16,7 +16,7 @@ pub(super) const PACKS_DIR: &str = "deploy/policies";
 /// A file is read up to this size. That is too large for a pack even in UTF-16.
 const READ_BYTES_MAX: u64 = 3 * PACK_BYTES_MAX as u64;
 
-/// The sound packs of a folder.
+/// The valid packs of a folder.
 pub(super) struct LoadedPacks {
     pub(super) set: PackSet,
     /// The file of each pack and version.

@@ -74,12 +74,12 @@ impl<'t> PackReader<'t> {
         };
         for error in errors {
             let at = error.span().map_or(0, |span| span.start);
-            let mend = if error.message().contains("recurs") {
+            let remedy = if error.message().contains("recurs") {
                 "; remove the nested brackets or keys"
             } else {
                 ""
             };
-            reader.report_error(at, "", "", format!("not TOML: {}{mend}", error.message()));
+            reader.report_error(at, "", "", format!("not TOML: {}{remedy}", error.message()));
         }
         (reader, table)
     }

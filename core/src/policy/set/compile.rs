@@ -1,5 +1,5 @@
 //! Compiles packs into a set. [`PackSet::compile`] refuses faulty versions, so it serves checks of files.
-//! [`PackSet::compile_lenient`] puts them aside, so a running cluster keeps the sound ones.
+//! [`PackSet::compile_lenient`] puts them aside, so a running cluster keeps the valid ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::policy::{PackFile, SignalSet};
 pub enum PackSource {
     /// The pack was read.
     Read(Arc<PackFile>),
-    /// A version can't be read. The place counts as STRICT if it has no sound one.
+    /// A version can't be read. The place counts as STRICT if it has no valid one.
     Unreadable(Jurisdiction),
 }
 
@@ -40,7 +40,7 @@ impl PackSet {
         Self::compile_lenient([]).0
     }
 
-    /// Compiles packs. All of them must be sound.
+    /// Compiles packs. All of them must be valid.
     ///
     /// # Errors
     /// [`PackSetErrors`], with one error for each version that [`PackSet::compile_lenient`] would put aside.
@@ -50,7 +50,7 @@ impl PackSet {
         if errors.is_empty() { Ok(set) } else { Err(PackSetErrors(errors)) }
     }
 
-    /// Compiles all sound versions, and returns the errors of the others. A pack without a sound version is STRICT.
+    /// Compiles all valid versions, and returns the errors of the others. A pack without a valid version is STRICT.
     pub fn compile_lenient(
         sources: impl IntoIterator<Item = PackSource>,
     ) -> (Self, Vec<PackSetError>) {
@@ -62,7 +62,7 @@ impl PackSet {
             }
         }
         names.extend(files.iter().map(|file| file.pack().clone()));
-        let (mut timeline, errors) = faults::select_sound_versions(files);
+        let (mut timeline, errors) = faults::select_valid_versions(files);
         names.retain(|pack| !timeline.versions.contains_key(pack));
         timeline.unusable_packs = names.iter().map(|pack| pack.to_capitals().into()).collect();
         let set = Self {
@@ -112,7 +112,7 @@ impl PackSet {
         self.timelines.len() > 1
     }
 
-    /// Iterates over all sound packs, by id and version. During a roll-out this includes both sets.
+    /// Iterates over all valid packs, by id and version. During a roll-out this includes both sets.
     pub fn packs(&self) -> impl Iterator<Item = &PackFile> {
         let files = self.timelines.iter().flat_map(|timeline| timeline.files());
         let unique: BTreeMap<_, &PackFile> =
@@ -128,7 +128,7 @@ impl PackSet {
             .last()
     }
 
-    /// Iterates over the packs that count as STRICT because no version is sound.
+    /// Iterates over the packs that count as STRICT because no version is valid.
     pub fn unusable_packs(&self) -> impl Iterator<Item = &str> {
         self.timelines.iter().flat_map(|timeline| &timeline.unusable_packs).map(String::as_str)
     }

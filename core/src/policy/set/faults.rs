@@ -32,8 +32,8 @@ pub(super) fn make_error(file: &PackFile, fault: Fault) -> PackSetError {
     PackSetError { pack: file.pack().to_string(), version: file.version(), line, column, fault }
 }
 
-/// Puts versions aside until the rest is sound. Of two files with one version, the first stays.
-pub(super) fn select_sound_versions(
+/// Puts versions aside until the rest is valid. Of two files with one version, the first stays.
+pub(super) fn select_valid_versions(
     files: Vec<Arc<PackFile>>,
 ) -> (PackTimeline, Vec<PackSetError>) {
     let mut taken = BTreeSet::new();

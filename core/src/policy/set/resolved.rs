@@ -49,7 +49,7 @@ pub enum StrictReason {
     /// The pack or an ancestor is more than 90 days past its review.
     #[error("the review is overdue")]
     Expired,
-    /// No version of the pack is sound.
+    /// No version of the pack is valid.
     #[error("no version is sound")]
     Unreadable,
     /// The roll-out moves users to another domain. Until it is done, nothing is read or stored.

@@ -18,7 +18,7 @@ pub(super) struct PackTimeline {
     pub(super) versions: BTreeMap<Jurisdiction, Vec<Arc<PackFile>>>,
     /// The versions that claim each code. The codes are in capitals.
     pub(super) claims: BTreeMap<String, Vec<Arc<PackFile>>>,
-    /// The packs without a sound version, in capitals.
+    /// The packs without a valid version, in capitals.
     pub(super) unusable_packs: BTreeSet<String>,
 }
 

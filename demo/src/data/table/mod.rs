@@ -114,7 +114,7 @@ impl TableReader {
                 file: file.clone(),
                 line,
                 problem: problem.to_string(),
-                mend: problem.advice(),
+                remedy: problem.advice(),
             }),
             Err(source) => Err(DataError::Unreadable { file: file.clone(), source }),
         }
@@ -172,20 +172,20 @@ impl TableRow<'_> {
 
     /// Parses the value of a column. A missing or malformed value is an error. Some programs write whole numbers as
     /// `18.0`.
-    pub fn parse_value<T: FromStr>(&self, column: ColumnRef, mend: &str) -> Result<T, DataError> {
+    pub fn parse_value<T: FromStr>(&self, column: ColumnRef, remedy: &str) -> Result<T, DataError> {
         let text = self.text(column);
         let value = text.parse().or_else(|_| text.strip_suffix(".0").unwrap_or(text).parse());
-        value.map_err(|_| self.value_error(column, mend))
+        value.map_err(|_| self.value_error(column, remedy))
     }
 
-    /// Returns the error for a wrong value, with the advice `mend`.
-    pub fn value_error(&self, column: ColumnRef, mend: impl Into<String>) -> DataError {
+    /// Returns the error for a wrong value, with the advice `remedy`.
+    pub fn value_error(&self, column: ColumnRef, remedy: impl Into<String>) -> DataError {
         DataError::InvalidValue {
             file: self.file.to_owned(),
             line: self.line,
             column: column.name,
             value: self.text(column).chars().take(60).collect(),
-            mend: mend.into(),
+            remedy: remedy.into(),
         }
     }
 
@@ -205,7 +205,7 @@ impl TableRow<'_> {
                 file: self.file.to_owned(),
                 line: self.line,
                 problem: failure.message,
-                mend: "correct or shorten it",
+                remedy: "correct or shorten it",
             }),
         }
     }

@@ -282,10 +282,10 @@ fn who_gives_nothing_leaves_no_trace() {
 fn sums_that_cannot_be_are_refused() {
     let bounds = bounds(2);
     let people = dealt(&[vec![1, 2, 3], vec![2, 3, 4]], 1);
-    let sound = share_of(&people[0], &TrainingRound { sampling_rate: 1.0, ..round(1) }, &model(1));
-    assert!(sound.check_bounds(&bounds).is_ok());
+    let valid = share_of(&people[0], &TrainingRound { sampling_rate: 1.0, ..round(1) }, &model(1));
+    assert!(valid.check_bounds(&bounds).is_ok());
     let refused = |change: fn(&mut DomainUpdate), bounds: UpdateBounds| {
-        let mut update = sound.clone();
+        let mut update = valid.clone();
         change(&mut update);
         update.check_bounds(&bounds).unwrap_err().to_string()
     };

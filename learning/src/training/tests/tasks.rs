@@ -251,8 +251,8 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
     advance(&mut training, &domains, Some(RoundTask::Spectral));
     let round = training.next_round().unwrap();
     let before = kept(&training);
-    let sound = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
-    let mut greater = sound.clone();
+    let valid = sum_updates(&domains, &round, &training.model_for_round().unwrap()).unwrap();
+    let mut greater = valid.clone();
     (0..ITEMS as u32).for_each(|item| greater.add_target(item, &[9000.0; 32], 1.0));
     assert!(matches!(training.apply_update(&greater), Err(LearningError::BoundExceeded { .. })));
     assert!(matches!(
@@ -260,7 +260,7 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
         Err(LearningError::ShapeMismatch { .. })
     ));
     assert_eq!(kept(&training), before);
-    training.apply_update(&sound).unwrap();
+    training.apply_update(&valid).unwrap();
 }
 
 /// The weight search tests what users get. At every point, it has the scores of [`CatalogScorer`].

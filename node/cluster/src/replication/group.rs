@@ -259,12 +259,13 @@ impl RaftGroup {
         within: Duration,
         attempt: impl Fn(Duration) -> F,
     ) -> Result<T, GroupError> {
-        let (began, patience) = (Instant::now(), LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4));
+        let (began, transfer_timeout) =
+            (Instant::now(), LEADER_TRANSFER_WAIT_MAX.min(within * 3 / 4));
         loop {
             // On the heap, since every request's future would otherwise carry a whole call to a peer.
             match Box::pin(attempt(within.saturating_sub(began.elapsed()))).await {
                 Err(GroupError::NoLeader { .. })
-                    if began.elapsed() < patience && self.has_live_leader() =>
+                    if began.elapsed() < transfer_timeout && self.has_live_leader() =>
                 {
                     sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
                 }

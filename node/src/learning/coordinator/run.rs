@@ -137,12 +137,12 @@ impl RunCoordinator {
             .flat_map(|group| group.items)
             .any(|(_, count)| count.unlinked_users + count.former_users > 0);
         let floor = self.learning.domain_limits().support_floor().item_min;
-        let mend = if has_unlinked_events {
+        let remedy = if has_unlinked_events {
             "events without consent teach only counts and pairs of orders; send consent, or import it as a column".into()
         } else {
             format!("an item needs {floor} adults; record or import more events")
         };
-        format!("{circle} has fewer than {least} people with two items to learn from: {mend}")
+        format!("{circle} has fewer than {least} people with two items to learn from: {remedy}")
     }
 
     /// Resumes at the last coordinator's checkpoint. Returns false if there is none, or if it can't be used.

@@ -94,12 +94,12 @@ impl UserService {
             return Err(Failure::new(ErrorKind::Refused, words));
         }
         if migrations.is_empty() && !answer.unreachable.is_empty() {
-            let mend = match caller.require_token()?.server_key {
+            let remedy = match caller.require_token()?.server_key {
                 Some(_) => RELEASE_ADVICE,
                 None => "try again later",
             };
             let words = format!(
-                "nothing has moved, since these domains did not answer: {}; {mend}",
+                "nothing has moved, since these domains did not answer: {}; {remedy}",
                 answer.unreachable.join(", ")
             );
             return Err(Failure::new(ErrorKind::Unavailable, words));

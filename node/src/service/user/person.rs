@@ -192,7 +192,7 @@ impl UserAccess {
     }
 
     /// Shares the word of a guest and its account, if one of the two lacks something.
-    pub(crate) async fn mend_link(&self, key: UserKey) -> Result<(), Failure> {
+    pub(crate) async fn repair_link(&self, key: UserKey) -> Result<(), Failure> {
         let Some((user, [guest, account])) = self.read_pair(key).await? else { return Ok(()) };
         let is_aligned = guest.merge(UserClaim::Account(&account))? == guest
             && account.merge(UserClaim::Guest(&guest))? == account

@@ -26,8 +26,8 @@ impl KeyFolder {
             let key = LaterReceiptKey::decode(secret::read(&path)?.expose()).ok();
             let key =
                 key.filter(|key| key.number == number && SecretKey::from_slice(&key.seed).is_ok());
-            let mend = "copy it from another node of the domain";
-            Ok(key.ok_or_else(|| FileError::content(&path, "it is not that receipt key", mend))?)
+            let remedy = "copy it from another node of the domain";
+            Ok(key.ok_or_else(|| FileError::content(&path, "it is not that receipt key", remedy))?)
         };
         list_numbers(&self.dir, "receipt", PLAIN_ENDING)?.into_iter().map(read).collect()
     }
@@ -41,8 +41,8 @@ impl KeyFolder {
         match self.read_receipt_keys()?.iter().find(|known| known.number == new.number) {
             Some(known) if known.seed == new.seed => Ok(()),
             Some(_) => {
-                let mend = "copy it into the operator's folder, and run the command again";
-                Err(FileError::content(&path, "it holds another key", mend).into())
+                let remedy = "copy it into the operator's folder, and run the command again";
+                Err(FileError::content(&path, "it holds another key", remedy).into())
             }
             None => {
                 let public = receipt_public_key(&SecretKey::from_slice(&new.seed)?)?;

@@ -223,8 +223,8 @@ mod tests {
     fn the_clients_are_generated_from_this_document() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/openapi.json");
         let kept: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-        let mend = "curl -s 127.0.0.1:8080/openapi.json | python3 -m json.tool --indent 1 > clients/openapi.json";
-        assert!(kept == build_document(), "start `dev`, and run: {mend}");
+        let remedy = "curl -s 127.0.0.1:8080/openapi.json | python3 -m json.tool --indent 1 > clients/openapi.json";
+        assert!(kept == build_document(), "start `dev`, and run: {remedy}");
     }
 
     #[test]
