@@ -132,7 +132,7 @@ pub struct RouterLimits {
     pub connections_per_peer_max: usize,
     /// The timeout of a request if the client sets none.
     pub request_timeout: Duration,
-    /// The timeout for the head of a request.
+    /// The timeout for the headers of a request.
     pub header_timeout: Duration,
     /// The timeout for a body.
     pub body_timeout: Duration,

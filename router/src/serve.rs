@@ -58,15 +58,15 @@ impl PortRoutes {
         peer: SocketAddr,
         standing: ClientStanding,
     ) -> Response<Body> {
-        let (head, body) = request.into_parts();
+        let (parts, body) = request.into_parts();
         if let Some(early) = &self.early_refusal
-            && let Some(refusal) = early.refuse_excess(&head, standing).await
+            && let Some(refusal) = early.refuse_excess(&parts, standing).await
         {
             // Answers of nodes that are ready go out first.
             yield_now().await;
             return refusal;
         }
-        let mut request = Request::from_parts(head, body);
+        let mut request = Request::from_parts(parts, body);
         request.extensions_mut().insert(standing);
         request.extensions_mut().insert(PeerAddress(peer));
         if let Some(uri) = trim_slashes(request.uri()) {

@@ -152,16 +152,16 @@ impl RouterState {
     pub(crate) async fn admit_request(
         &self,
         operation: Operation,
-        head: &Parts,
+        parts: &Parts,
     ) -> Result<AdmittedRequest, Rejection> {
-        self.tokens.fetch_missing_key(&head.headers).await;
-        let bearer = admitted_request::parse_bearer_token(&head.headers).ok().flatten();
+        self.tokens.fetch_missing_key(&parts.headers).await;
+        let bearer = admitted_request::parse_bearer_token(&parts.headers).ok().flatten();
         if let Some(bearer) = bearer
             && self.tokens.lacks_server_key(bearer)
         {
             self.ask_for_key(bearer).await?;
         }
-        let admitted = self.admit_by_headers(operation, head)?;
+        let admitted = self.admit_by_headers(operation, parts)?;
         if let Some((key, _)) = &admitted.server_key {
             let deadline = admitted.started_at + QUOTA_WAIT_MAX.min(admitted.request_timeout);
             self.key_quotas.wait_for_turn(key, 1, deadline).await?;
@@ -183,10 +183,10 @@ impl RouterState {
     fn admit_by_headers(
         &self,
         operation: Operation,
-        head: &Parts,
+        parts: &Parts,
     ) -> Result<AdmittedRequest, Rejection> {
-        let (headers, peer) = (&head.headers, peer_ip(&head.extensions));
-        let standing = head.extensions.get().copied().unwrap_or_default();
+        let (headers, peer) = (&parts.headers, peer_ip(&parts.extensions));
+        let standing = parts.extensions.get().copied().unwrap_or_default();
         if !self.has_room(operation, standing) {
             return Err(self.shed_request(NO_ROOM).into());
         }

@@ -1,4 +1,4 @@
-//! The data that the router takes from the head of a request, before its body is read.
+//! The data that the router takes from the headers of a request, before its body is read.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Admission: the facts in a request's head, and the limits that decide whether the request may go on.
+//! Admission: the facts in a request's headers, and the limits that decide whether the request may go on.
 //!
 //! [`crate::state::RouterState`] holds the limits and applies them.
 

@@ -46,13 +46,13 @@ impl StaffCaller {
     /// Returns the body of a successful answer, unread.
     pub(super) async fn open_call(
         &self,
-        head: http::request::Builder,
+        builder: http::request::Builder,
         body: Body,
     ) -> Result<Body, ConsoleError> {
-        let head = head
+        let builder = builder
             .header(AUTHORIZATION, format!("Bearer {}", self.token))
             .header("x-request-timeout-ms", "30000");
-        let request = head.body(body).map_err(|_| ConsoleError::Broken)?;
+        let request = builder.body(body).map_err(|_| ConsoleError::Broken)?;
         let Ok(response) = self.console.api.clone().oneshot(request).await;
         let status = response.status();
         if status.is_success() {
@@ -66,10 +66,10 @@ impl StaffCaller {
 
     pub(super) async fn call<A: DeserializeOwned>(
         &self,
-        head: http::request::Builder,
+        builder: http::request::Builder,
         body: Body,
     ) -> Result<A, ConsoleError> {
-        read_json(self.open_call(head, body).await?).await
+        read_json(self.open_call(builder, body).await?).await
     }
 
     /// Gets a path below `/v1/policies/`.

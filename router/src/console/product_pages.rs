@@ -30,7 +30,7 @@ async fn forward_call(
     body: Bytes,
 ) -> Result<Response, ConsoleError> {
     let path = uri.path_and_query().and_then(|path| path.as_str().strip_prefix("/console"));
-    let head = Request::builder().method(method).uri(path.ok_or(ConsoleError::Broken)?);
-    let answer = caller.open_call(head, body.into()).await?;
+    let builder = Request::builder().method(method).uri(path.ok_or(ConsoleError::Broken)?);
+    let answer = caller.open_call(builder, body.into()).await?;
     Ok(([(CONTENT_TYPE, "application/json")], answer).into_response())
 }

@@ -37,8 +37,8 @@ async fn answer_case(
     Json(answer): Json<String>,
 ) -> Result<(), ConsoleError> {
     validate::parse_erasure_id(&id)?;
-    let head = Request::post(format!("/v1/requests/{id}/answer"));
-    caller.open_call(head, json!({"answer": answer}).to_string().into()).await.map(drop)
+    let builder = Request::post(format!("/v1/requests/{id}/answer"));
+    caller.open_call(builder, json!({"answer": answer}).to_string().into()).await.map(drop)
 }
 
 async fn act_on_user(
@@ -46,22 +46,22 @@ async fn act_on_user(
     Path(action): Path<String>,
     Json(request): Json<v1::DeskRequest>,
 ) -> Result<Response, ConsoleError> {
-    let (head, body) =
+    let (builder, body) =
         (|name| Request::post(format!("/v1/users/{name}")), || json!(request).to_string().into());
     let render = match action.as_str() {
         "export" => {
-            let export = caller.open_call(head("export"), body()).await?;
+            let export = caller.open_call(builder("export"), body()).await?;
             return Ok(([(CONTENT_TYPE, "application/json")], export).into_response());
         }
         "erase" => caller
-            .open_call(head("erase"), body())
+            .open_call(builder("erase"), body())
             .await
             .map(|_| pages::render_user as fn(&_, &_) -> _)?,
         "find" => pages::render_user,
         "certificate" => pages::render_certificate,
         _ => return Err(ConsoleError::NotFound("action")),
     };
-    let summary: v1::UserSummary = caller.call(head("find"), body()).await?;
+    let summary: v1::UserSummary = caller.call(builder("find"), body()).await?;
     Ok(caller.render(move || render(&request, &summary)).await?.into_response())
 }
 

@@ -36,8 +36,13 @@ fn only_the_own_pages_may_post() {
         ("POST", "law.example", ("origin", "http://law.example"), false),
         ("GET", "other.example", ("sec-fetch-site", "same-origin"), false),
     ] {
-        let head = http::Request::builder().method(method).header("host", host).header(name, value);
-        assert_eq!(config.is_own_request(&head.body("".into()).unwrap()), is_own, "{host} {value}");
+        let builder =
+            http::Request::builder().method(method).header("host", host).header(name, value);
+        assert_eq!(
+            config.is_own_request(&builder.body("".into()).unwrap()),
+            is_own,
+            "{host} {value}"
+        );
     }
 }
 

@@ -1,4 +1,4 @@
-//! The HTTP+JSON API, with one route per operation. It admits a request by its head, before the body is read.
+//! The HTTP+JSON API, with one route per operation. It admits a request by its headers, before the body is read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,7 +162,7 @@ fn content_length(parts: &Parts) -> usize {
     length.and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
-/// Returns true if the body has at most 4 KiB. It then arrives together with its head.
+/// Returns true if the body has at most 4 KiB. It then arrives together with its headers.
 pub(crate) fn has_small_body(parts: &Parts) -> bool {
     parts.headers.contains_key(CONTENT_LENGTH) && content_length(parts) <= 4 << 10
 }

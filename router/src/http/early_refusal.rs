@@ -43,14 +43,14 @@ impl EarlyRefusal {
     /// Returns the refusal if the request finds no room. A large body must be drained, so its route refuses it.
     pub(crate) async fn refuse_excess(
         &self,
-        head: &Parts,
+        parts: &Parts,
         standing: ClientStanding,
     ) -> Option<Response<Body>> {
         let is_asked = |operation: &Operation| {
-            head.uri.path() == operation.path() && head.method == operation.method()
+            parts.uri.path() == operation.path() && parts.method == operation.method()
         };
         let operation = LIMITED_OPERATIONS.into_iter().find(is_asked)?;
-        if !has_small_body(head) || self.state.wait_for_room(operation, standing).await {
+        if !has_small_body(parts) || self.state.wait_for_room(operation, standing).await {
             return None;
         }
         self.state.metrics.shed.inc();

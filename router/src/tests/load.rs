@@ -19,14 +19,14 @@ async fn a_request_gets_the_next_free_place_unless_its_client_dominates() {
     let rig = rig("eu", "EU-DE").await;
     let (state, early) = (&rig.router.state, EarlyRefusal::new(rig.router.state.clone()));
     let request = http::Request::post("/v1/recommendations").header("content-length", 2);
-    let (head, ()) = request.body(()).unwrap().into_parts();
+    let (parts, ()) = request.body(()).unwrap().into_parts();
     tokio::time::pause();
     for (standing, is_refused) in [(ClientStanding::Equal, false), (ClientStanding::Dominant, true)]
     {
         let acquire = || state.list_limiter.try_acquire(ClientStanding::Equal);
         let mut permits = Vec::from_iter(std::iter::from_fn(acquire));
         let end_one = async { drop(permits.pop()) };
-        let (refusal, ()) = tokio::join!(biased; early.refuse_excess(&head, standing), end_one);
+        let (refusal, ()) = tokio::join!(biased; early.refuse_excess(&parts, standing), end_one);
         assert_eq!(refusal.is_some(), is_refused, "{standing:?}");
     }
     tokio::time::resume();

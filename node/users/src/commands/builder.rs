@@ -358,7 +358,7 @@ impl CommandBuilder {
         })
     }
 
-    /// Adds to the cells of the report. The command has each deduplication hash only as a hash under the day's salt.
+    /// Adds to the cells of the report. The command has each `mark` only as a hash under the day's salt.
     ///
     /// # Errors
     /// [`CommandBuildError`].

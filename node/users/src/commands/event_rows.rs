@@ -42,11 +42,11 @@ fn list_event_rows(
     writer: &UserWriter,
     limit: usize,
 ) -> Vec<KeyValue> {
-    let after = writer.head.as_ref().and_then(|head| head.converted_upto.as_deref());
+    let after = writer.record.as_ref().and_then(|record| record.converted_upto.as_deref());
     batch.next_stored_rows(&writer.row_key(UsersRowKind::Event), after, limit)
 }
 
-/// Moves the first `limit` event rows into buckets, and their counts into the head. Returns how many there were.
+/// Moves the first `limit` event rows into buckets, and their counts into the record. Returns how many there were.
 pub(super) fn convert_events(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
@@ -62,13 +62,13 @@ pub(super) fn convert_events(
         writer.note_use(event.at);
         writer.add_event(batch, &event, day.map(|day| UnixMillis(i64::from(day) * DAY_MS)))?;
     }
-    if let Some(head) = &mut writer.head {
-        head.converted_upto =
+    if let Some(record) = &mut writer.record {
+        record.converted_upto =
             limit.checked_sub(1).and_then(|last| rows.get(last)).map(|row| row.key.to_vec());
     }
     if rows.len() < limit {
         batch.delete_prefix(&writer.row_key(UsersRowKind::ItemUser));
-        writer.head.iter_mut().for_each(|head| head.has_event_rows = false);
+        writer.record.iter_mut().for_each(|record| record.has_event_rows = false);
     }
     Ok(rows.len())
 }

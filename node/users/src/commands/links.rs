@@ -72,7 +72,7 @@ pub(super) fn record_merge(
     if batch.log_version() >= LogVersion::PERSONS {
         row.account = row.account.or(take_merged_into(batch, writer)?);
         row.name = others.name.or(row.name);
-        let is_new = writer.head.as_ref().is_some_and(|head| head.entries().next().is_none());
+        let is_new = writer.record.as_ref().is_some_and(|record| record.entries().next().is_none());
         if is_new && row.guests.is_empty() {
             row.first_guest = others.guests.first().cloned();
         }

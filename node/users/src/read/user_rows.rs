@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{BlockedItem, RowReader, TrainingProfile, UserReadError, read_wrapped_key, scan_all};
 use crate::crypto::{DataKey, SealError, UserKey};
-use crate::rows::head::UserHead;
+use crate::rows::record::StoredUserRecord;
 use crate::rows::schema::{UsersRowKind, VersionedRow};
 use crate::{ConsentState, RowCipher, StoredRequestFacts};
 
@@ -19,7 +19,7 @@ pub(super) struct UserRows<'a> {
     pub(super) key: DataKey,
     pub(super) wrapped_key: WrappedKey,
     /// For a user from before log version 10, it is put together from several rows.
-    pub(super) head: UserHead,
+    pub(super) record: StoredUserRecord,
 }
 
 impl<'a> UserRows<'a> {
@@ -38,18 +38,24 @@ impl<'a> UserRows<'a> {
         user: &UserKey,
         row: &[u8],
     ) -> Result<Option<Self>, UserReadError> {
-        let (wrapped_key, key, head) = cipher.open_key_row(user, row, false)?;
-        let mut rows =
-            Self { reader, cipher, person: *user, key, wrapped_key, head: UserHead::default() };
-        if let Some(head) = head {
-            return Ok(Some(Self { head, ..rows }));
+        let (wrapped_key, key, record) = cipher.open_key_row(user, row, false)?;
+        let mut rows = Self {
+            reader,
+            cipher,
+            person: *user,
+            key,
+            wrapped_key,
+            record: StoredUserRecord::default(),
+        };
+        if let Some(record) = record {
+            return Ok(Some(Self { record, ..rows }));
         }
-        rows.head = UserHead {
+        rows.record = StoredUserRecord {
             consent: rows.read_row(UsersRowKind::Consent)?,
             facts: rows.read_row(UsersRowKind::Facts)?.and_then(|row: FactsRow| row.facts),
             profile: rows.read_row(UsersRowKind::Profile)?.unwrap_or_default(),
             has_event_rows: true,
-            ..UserHead::default()
+            ..StoredUserRecord::default()
         };
         // A conversion between these reads would look like a user who never refused.
         if reader.get(&UsersRowKind::Key.user_row_key(user))?.as_deref() == Some(row) {
@@ -66,9 +72,9 @@ impl<'a> UserRows<'a> {
         let found = TrainingProfile {
             consent: self.read_consent()?,
             facts,
-            role: self.head.role,
-            created_at: UnixMillis(self.head.created_ms),
-            profile: self.head.profile.try_into()?,
+            role: self.record.role,
+            created_at: UnixMillis(self.record.created_ms),
+            profile: self.record.profile.try_into()?,
         };
         Ok(Some(Pinned::new(self.cipher.home().clone(), found)))
     }
@@ -111,11 +117,17 @@ impl<'a> UserRows<'a> {
     }
 
     pub(super) fn read_consent(&self) -> Result<ConsentState, UserReadError> {
-        Ok(self.head.consent.as_ref().map(ConsentState::from_row).transpose()?.unwrap_or_default())
+        Ok(self
+            .record
+            .consent
+            .as_ref()
+            .map(ConsentState::from_row)
+            .transpose()?
+            .unwrap_or_default())
     }
 
     pub(super) fn read_facts(&self) -> Result<Option<StoredRequestFacts>, UserReadError> {
-        self.head.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
+        self.record.facts.as_ref().map(StoredRequestFacts::from_proto).transpose()
     }
 
     pub(super) fn read_blocked_items(&self) -> Result<Vec<BlockedItem>, UserReadError> {

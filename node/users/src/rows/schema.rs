@@ -377,7 +377,7 @@ pub(crate) fn statement_key(number: u64) -> Vec<u8> {
     UsersRowKind::Statement.named_key(number.to_be_bytes())
 }
 
-/// Returns the key of a mark. Marks are deleted with their day.
+/// Returns the key of a deduplication hash. The hashes are deleted with their day.
 pub(crate) fn dedup_hash_key(day: u32, dedup_hash: &[u8]) -> Vec<u8> {
     UsersRowKind::DedupHash.day_key(day, dedup_hash)
 }

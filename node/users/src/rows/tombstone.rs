@@ -36,7 +36,7 @@ pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
 #[derive(Default)]
 pub(crate) struct ErasureRecord {
     row: Option<TombstoneRow>,
-    /// The key for the deduplication hashes of erased event ids; `None` once the deduplication hashes are gone.
+    /// The key for the deduplication hashes of erased event ids; `None` once they are gone.
     dedup_key: Option<DataKey>,
 }
 

@@ -95,7 +95,7 @@ impl RouterState {
             next_page: first.next_page.take(),
             separator: "",
         };
-        let (head, body) = to_json_response(&first)?.into_parts();
+        let (parts, body) = to_json_response(&first)?.into_parts();
         let mut before = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
         let start = before.windows(EVENTS_START.len()).position(|bytes| bytes == EVENTS_START);
         let broken = || Failure::new(ErrorKind::Broken, "the export can't be written as JSON");
@@ -103,6 +103,6 @@ impl RouterState {
         let chunks = stream::iter([Ok(before)])
             .chain(stream::try_unfold(events, UnsentEvents::write_chunk))
             .chain(stream::iter([Ok(after)]));
-        Ok(http::Response::from_parts(head, Body::from_stream(chunks)))
+        Ok(http::Response::from_parts(parts, Body::from_stream(chunks)))
     }
 }
