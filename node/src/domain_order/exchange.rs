@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_net::{RpcMethod, RpcTarget, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_cluster::authority::brings_no_false_key;
 use bailiwick_node_cluster::control::ControlView;
-use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{DomainLawRequest, StatementNotice};
 use bailiwick_proto::store::statement_body::Content;

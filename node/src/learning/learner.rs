@@ -8,7 +8,7 @@ use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_net::{Mesh, RpcMethod, RpcPayload, RpcTarget, VerifiedPeer, rpc};
+use bailiwick_net::{Mesh, VerifiedPeer, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_cluster::replication::RaftGroups;
@@ -20,9 +20,7 @@ use bailiwick_proto::store::LearningRun;
 use bailiwick_proto::store::circle_command::Action;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::store::priority::BackgroundPriority;
-use bytes::Bytes;
 use parking_lot::Mutex;
-use prost::Message as _;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::checkpoint::CheckpointStore;

@@ -5,17 +5,13 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::{
-    AnySender, FrameReceiver, RpcMethod, RpcPayload, RpcTarget, VerifiedPeer, rpc,
-};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer, rpc};
 use bailiwick_node_cluster::control::list_manifests;
 use bailiwick_node_ranking::models::store::model_blob_id;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::ModelManifest;
-use bytes::Bytes;
 use futures::future::join_all;
-use prost::Message as _;
 
 use crate::learning::circles::terms_from_proto;
 use crate::learning::learner::{FORMAT, FederatedLearning};

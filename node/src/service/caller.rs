@@ -3,10 +3,9 @@
 use bailiwick_auth::{KeyMode, TokenScope, VerifiedToken, check_access, is_server_key};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{Issuer, Jurisdiction, Subject, UnixMillis};
-use bailiwick_core::limits::CLOCK_SKEW_MS_MAX;
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
 use bailiwick_node_users::crypto::UserDigest;
-use bailiwick_node_users::{CommandRefusal, StoredRequestFacts, UserClaim};
+use bailiwick_node_users::{StoredRequestFacts, UserClaim};
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;

@@ -6,10 +6,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_net::{AnySender, FrameReceiver, PeerCall, RpcMethod, RpcPayload, VerifiedPeer, rpc};
 use bailiwick_node_cluster::peer_rpc::PeerServices;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{
-    ErasureRequest, ForwardedCall, LedgerHead, ReceiptAnswer, ReceiptRequest, ReplayRequest,
-    SliceErasureAnswer, SliceErasureRequest, SliceNotice, SliceNoticeAnswer,
-};
+use bailiwick_proto::peer::{ForwardedCall, ReceiptAnswer, SliceErasureAnswer, SliceNoticeAnswer};
 use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::v1::{RecommendRequest, RecordEventsRequest};
 use bytes::{Buf, Bytes};

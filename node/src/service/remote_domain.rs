@@ -5,13 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, NodeId};
-use bailiwick_net::{Mesh, PeerCall, RpcMethod, RpcTarget, rpc};
+use bailiwick_net::{Mesh, PeerCall, rpc};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_proto::export::Exportable;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{ReceiptAnswer, ReceiptRequest, SliceErasureRequest, SliceNotice};
-use bytes::Bytes;
-use prost::Message as _;
+use bailiwick_proto::peer::{ReceiptRequest, SliceErasureRequest, SliceNotice};
 
 /// The version of these messages.
 pub(super) const FORMAT: u32 = 1;

@@ -4,8 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_cluster::replication::RaftGroups;
 use bailiwick_proto::edge::Caller;
 use bailiwick_proto::failure::Failure;

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{Mesh, RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{GroupError, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::read::copy_rows;
@@ -18,7 +16,6 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
-use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 /// The bytes of rows after which an answer ends.

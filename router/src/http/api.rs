@@ -11,14 +11,11 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{BodyKind, HttpInput, Operation};
-use bailiwick_proto::{v1, validate};
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT, HeaderValue};
 use http::request::Parts;
 use http::{HeaderName, Response, StatusCode};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tracing::Instrument as _;
 

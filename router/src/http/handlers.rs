@@ -5,9 +5,6 @@ mod export;
 use std::sync::Arc;
 
 use axum::body::Body;
-use bailiwick_auth::TokenScope;
-use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{HttpInput, Operation};
 use bailiwick_proto::{v1, validate};
 use http::header::LOCATION;

@@ -9,9 +9,8 @@ use bailiwick_core::limits;
 use bailiwick_proto::call_version::CallVersion;
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::{AnyAnswer, Operation};
-use bailiwick_proto::{v1, validate};
+use bailiwick_proto::v1;
 use bytes::Bytes;
-use prost::Message as _;
 
 pub(crate) use self::lines::LineSplitter;
 use self::lines::UploadLine;

@@ -12,7 +12,6 @@ use bailiwick_proto::envelope::PublicCall;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation};
 use bytes::Bytes;
-use prost::Message;
 use rand::Rng as _;
 use tokio::time::Instant;
 use tonic::{Code, Status};

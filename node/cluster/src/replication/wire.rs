@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, NodeId};
-use bailiwick_core::pinned::{PeerDomain, Pinned, clear_for_peer};
+use bailiwick_core::pinned::{Pinned, clear_for_peer};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::link::AnyLink;
 use bailiwick_net::{

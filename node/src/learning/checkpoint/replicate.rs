@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_core::circles::LearningCircle;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_net::{RpcMethod, RpcTarget, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_cluster::control::is_training;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ModelOffer;

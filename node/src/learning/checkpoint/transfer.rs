@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_learning::TrainingOptions;
-use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcPayload, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, VerifiedPeer};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ModelOffer, Serving};
 use bailiwick_proto::store::{LearningRun, TrainingCheckpoint};
-use bytes::Bytes;
-use prost::Message as _;
 use tokio::time::sleep;
 
 use super::LoadedCheckpoint;

@@ -9,7 +9,7 @@ use bailiwick_core::ranking::{Blend, Blends};
 use bailiwick_learning::{
     DomainLists, HomeNeighbors, ItemNeighbors, ItemNumbering, ItemTrend, ItemTrends, RoughCounts,
 };
-use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget, VerifiedPeer};
+use bailiwick_net::{AnySender, FrameReceiver, RpcMethod, RpcTarget};
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ListsRequest, SharedBlend, SharedLists, SharedTrend};

@@ -7,11 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_base::marker_watch::{LOG_WATCH, MarkerWatch};
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::NodeId;
-use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_users::DeclaredInterests;
 use bailiwick_node_users::read::has_rows;
 use bailiwick_proto::failure::Failure;
@@ -20,7 +18,6 @@ use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
 use futures::future::join_all;
 use memchr::memmem;
-use prost::Message as _;
 
 use super::AuditService;
 use super::probe::MadeUpPerson;

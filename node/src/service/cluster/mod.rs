@@ -13,7 +13,7 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_core::placement::check_placement;
 use bailiwick_net::grpc::PeerInfo;
-use bailiwick_net::{Mesh, RpcMethod, rpc};
+use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::replication::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
@@ -24,7 +24,6 @@ use bailiwick_proto::v1::probe_server::Probe;
 use bailiwick_proto::{edge, v1};
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
-use prost::Message as _;
 use tonic::{Request, Response};
 
 use self::merge::{drop_hearsay, mark_empty_learners, merge_statuses, node_status};

@@ -240,7 +240,8 @@ impl ErasureService {
             return Ok(());
         }
         let Some(oldest) = guests.first() else { return Ok(()) };
-        self.erase_guest(*oldest, account.key, &UserErasure::default(), asked).await.map(drop)
+        self.erase_guest(*oldest, account.key, &UserErasure::default(), asked).await?;
+        Ok(())
     }
 }
 

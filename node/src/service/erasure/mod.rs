@@ -20,7 +20,7 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{NodeId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::LimitKind;
-use bailiwick_net::{Mesh, RpcMethod, rpc};
+use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::replication::IncarnationStore;
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::UserKey;
@@ -33,7 +33,6 @@ use bailiwick_proto::peer::{ErasureAnswer, ErasureRequest};
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
 use futures::future::join_all;
-use prost::Message as _;
 
 use super::caller::VerifiedCaller;
 use super::cluster::STATUS_TIMEOUT;

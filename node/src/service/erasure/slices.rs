@@ -9,7 +9,7 @@ use std::time::Duration;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{RpcMethod, VerifiedPeer, rpc};
+use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_node_users::UserErasure;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceErasureRequest, SliceFilesAnswer, SliceFilesRequest};

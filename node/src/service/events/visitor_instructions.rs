@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick_auth::TokenScope;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement};
-use bailiwick_net::{RpcMethod, RpcPayload, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_users::{CommandOutcome, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Instruction, InstructionAnswer, InstructionNotice};

@@ -6,12 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_auth::VerifiedToken;
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{NodeId, UnixMillis};
-use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{Mesh, RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, find_decisions};
@@ -20,7 +18,6 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
 use futures::future::join_all;
-use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::ScanQueue;

@@ -10,13 +10,11 @@ use std::time::Duration;
 use bailiwick_base::durable;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_core::pinned::Pinned;
-use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_users::decision_log::folder::{find_place, list_logs, measure_files};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::DecisionFiles;
-use prost::Message as _;
 
 use super::DecisionFinder;
 

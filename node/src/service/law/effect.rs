@@ -4,17 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
-use bailiwick_core::pinned::Pinned;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::rpc;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{ReplayAnswer, ReplayRequest};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::v1;
 use futures::future::join_all;
-use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::LawService;

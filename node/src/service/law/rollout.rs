@@ -10,7 +10,7 @@ use std::time::Duration;
 use bailiwick_base::clock::steady_ticks;
 use bailiwick_core::ids::NodeId;
 use bailiwick_ledger::{Ledger, LedgerRefusal};
-use bailiwick_net::{Mesh, RpcMethod, rpc};
+use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::replication::{ClockMonitor, ControlClient};
 use bailiwick_proto::failure::Failure;
@@ -20,7 +20,6 @@ use bailiwick_proto::store::statement_body::Content;
 use bailiwick_raft::mutant::{Mutant, is_planted};
 use futures::future::join_all;
 use parking_lot::Mutex;
-use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use crate::domain_order::DomainOrder;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
-use bailiwick_net::{RpcMethod, rpc};
+use bailiwick_net::rpc;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::{FormerErasureAnswer, FormerErasureRequest, SliceErasureRequest};
+use bailiwick_proto::peer::{FormerErasureRequest, SliceErasureRequest};
 use bailiwick_raft::types::LogVersion;
 use futures::future::join_all;
 

@@ -4,7 +4,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
-use bailiwick_net::{RpcPayload, VerifiedPeer};
+use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::{
     BlockedItem, ConsentState, DeclaredInterests, StoredRequestFacts, UserClaim, UserProfile,
     UserRecord, read,

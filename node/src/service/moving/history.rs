@@ -7,7 +7,7 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::{Decision, EventPlacement, LimitKind, Signal, SignalSet, decide_with};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_net::{RpcMethod, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_users::read::{EventReader, RowReader};
 use bailiwick_node_users::{
     CommandTime, DeclaredInterests, EventKind, UserClaim, UserEvent, UserRecord,

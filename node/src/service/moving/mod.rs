@@ -16,7 +16,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
-use bailiwick_net::{RpcMethod, rpc};
+use bailiwick_net::rpc;
 use bailiwick_node_users::{
     ConsentState, KnownUser, StoredRequestFacts, UserClaim, UserRecord, read,
 };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_net::{RpcMethod, RpcPayload, VerifiedPeer, rpc};
+use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerHomeAnswer, FormerHomeRequest};
 use bailiwick_proto::v1;

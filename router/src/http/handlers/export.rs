@@ -7,7 +7,6 @@ use std::sync::Arc;
 use axum::body::Body;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::request_check::CheckedRequest;
 use bailiwick_proto::routes::{AnyAnswer as _, AnyRequest};
 use bailiwick_proto::v1;
 use bytes::Bytes;
