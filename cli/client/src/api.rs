@@ -1,5 +1,6 @@
 //! Calls to one router, over HTTP or HTTPS. Connections are reused.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -206,11 +207,24 @@ impl ApiClient {
         Ok(RawResponse { status: head.status, headers: head.headers, body })
     }
 
-    fn unreachable_error(&self, error: &dyn std::error::Error) -> ClientError {
+    fn unreachable_error(&self, error: &(dyn Error + 'static)) -> ClientError {
         let cause =
-            std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error);
-        ClientError::Unreachable { address: self.address.clone(), problem: cause.to_string() }
+            std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error);
+        ClientError::Unreachable {
+            address: self.address.clone(),
+            problem: cause.to_string(),
+            has_bad_certificate: is_bad_certificate(error),
+        }
     }
+}
+
+fn is_bad_certificate(error: &(dyn Error + 'static)) -> bool {
+    // The `source` of an `io::Error` skips the error that it wraps.
+    if let Some(wrapped) = error.downcast_ref().and_then(std::io::Error::get_ref) {
+        return is_bad_certificate(wrapped);
+    }
+    matches!(error.downcast_ref(), Some(rustls::Error::InvalidCertificate(_)))
+        || error.source().is_some_and(is_bad_certificate)
 }
 
 /// Parses the address of a router. It may have a path, for a router behind a proxy.

@@ -55,12 +55,14 @@ pub enum ClientError {
         what: &'static str,
     },
     /// The connection failed or broke.
-    #[error("no answer from {address}: {problem}{}", advise_on_certificate(problem))]
+    #[error("no answer from {address}: {problem}{}", advise_on_certificate(*has_bad_certificate))]
     Unreachable {
         /// The router.
         address: String,
         /// The deepest cause.
         problem: String,
+        /// The client has refused the router's certificate.
+        has_bad_certificate: bool,
     },
     /// The deadline passed.
     #[error("no answer within {} ms", after.as_millis())]
@@ -92,12 +94,8 @@ pub enum ClientError {
     },
 }
 
-fn advise_on_certificate(problem: &str) -> &'static str {
-    if problem.contains("certificate") {
-        "; check the host name, or name the CA with --ca-file"
-    } else {
-        ""
-    }
+fn advise_on_certificate(has_bad_certificate: bool) -> &'static str {
+    if has_bad_certificate { "; check the host name, or name the CA with --ca-file" } else { "" }
 }
 
 impl ClientError {

@@ -76,7 +76,7 @@ impl ImportError {
 fn advise_on(error: &ClientError) -> &'static str {
     match (error, error.kind()) {
         (ClientError::NoCluster { .. }, _) => "; --dry-run needs no cluster",
-        (ClientError::Unreachable { problem, .. }, _) if problem.contains("certificate") => "",
+        (ClientError::Unreachable { has_bad_certificate: true, .. }, _) => "",
         (ClientError::Unreachable { .. } | ClientError::Timeout { .. }, _) => {
             "; check that the cluster runs at this address"
         }
