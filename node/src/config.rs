@@ -216,6 +216,7 @@ impl RawConfig {
     ///
     /// # Errors
     /// [`ConfigErrors`], which name the fields.
+    #[inline] // The large reader is then compiled with the command line, which is not optimized for speed.
     pub fn load(path: &std::path::Path) -> Result<Self, ConfigErrors> {
         read_config_file(path, "BAILIWICK_NODE_").map_err(|errors| {
             ConfigErrors(errors.into_iter().map(|error| format!("  {error}")).collect())

@@ -13,6 +13,7 @@ mod json_field;
 pub mod request_check;
 pub mod routes;
 pub mod token_scope;
+mod unary_server;
 pub mod validate;
 
 /// The public interface, `bailiwick.v1`.

@@ -93,7 +93,7 @@ impl FrozenIndex {
         let mut found = None;
         if match_hint == MatchHint::NearlyAllLive {
             // Looking up each candidate's tombstone costs a cache miss. The few dead slots are left out at the end.
-            let search = FrozenSearch { frozen: self, params, match_hint, passes: |_| true };
+            let search = FrozenSearch { frozen: self, params, match_hint, passes: pass_all };
             found = Some(search.run(&mut scratch, accepts)).filter(|f| f.best.len() == params.k);
         }
         let found = found.unwrap_or_else(|| {
@@ -119,7 +119,7 @@ impl FrozenIndex {
         }
         let mut batch_scratch = BATCH_SCRATCH.take().unwrap_or_default();
         let found = if match_hint == MatchHint::NearlyAllLive {
-            let search = FrozenSearch { frozen: self, params, match_hint, passes: |_| true };
+            let search = FrozenSearch { frozen: self, params, match_hint, passes: pass_all };
             search.run_batch(queries, &mut batch_scratch, accepts)
         } else {
             let passes = |node: u32| self.row_map.slots_of_node(node).any(accepts);
@@ -129,6 +129,15 @@ impl FrozenIndex {
         BATCH_SCRATCH.set(Some(batch_scratch));
         found.into_iter().zip(queries).map(|(f, query)| f.unwrap_or_else(|| alone(query))).collect()
     }
+}
+
+/// The filter of the last step, which sees few slots. Its type is erased, so it makes no further copy of the search.
+type SlotFilter<'a> = &'a dyn Fn(u32) -> bool;
+
+/// One function for all callers. A closure would have a type, and so a copy of the search, for each.
+#[inline(always)]
+fn pass_all(_node: u32) -> bool {
+    true
 }
 
 /// The chosen plan and its limits.
@@ -150,14 +159,14 @@ pub(crate) struct FrozenSearch<'a, P: Fn(u32) -> bool> {
 }
 
 /// A search that is compiled for each instruction set.
-struct SimdSearch<'a, P: Fn(u32) -> bool, A: Fn(u32) -> bool> {
+struct SimdSearch<'a, P: Fn(u32) -> bool> {
     search: &'a FrozenSearch<'a, P>,
     execution_plan: ExecutionPlan,
     scratch: &'a mut SearchScratch,
-    accepts: &'a A,
+    accepts: SlotFilter<'a>,
 }
 
-impl<P: Fn(u32) -> bool, A: Fn(u32) -> bool> SimdKernel for SimdSearch<'_, P, A> {
+impl<P: Fn(u32) -> bool> SimdKernel for SimdSearch<'_, P> {
     type Output = SearchOutput;
 
     #[inline(always)]
@@ -167,7 +176,7 @@ impl<P: Fn(u32) -> bool, A: Fn(u32) -> bool> SimdKernel for SimdSearch<'_, P, A>
 }
 
 impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
-    fn run(&self, scratch: &mut SearchScratch, accepts: &impl Fn(u32) -> bool) -> SearchOutput {
+    fn run(&self, scratch: &mut SearchScratch, accepts: SlotFilter<'_>) -> SearchOutput {
         if self.frozen.exact_only {
             return self.compare_vectors(accepts);
         }
@@ -214,7 +223,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         &self,
         queries: &[&[f32]],
         batch_scratch: &mut BatchScratch,
-        accepts: &impl Fn(u32) -> bool,
+        accepts: SlotFilter<'_>,
     ) -> Vec<Option<SearchOutput>> {
         let mut all: Vec<Option<SearchOutput>> = queries.iter().map(|_| None).collect();
         let (matches_estimate, ef) = (self.estimate_matches(), self.params.ef.max(self.params.k));
@@ -245,7 +254,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
     }
 
     /// Compares the vectors of all matching nodes.
-    fn compare_vectors(&self, accepts: &impl Fn(u32) -> bool) -> SearchOutput {
+    fn compare_vectors(&self, accepts: SlotFilter<'_>) -> SearchOutput {
         let (frozen, params) = (self.frozen, self.params);
         let mut best: Vec<(f32, u32)> = Vec::new();
         let (mut compared, mut buffer) = (0, Vec::new());
@@ -297,7 +306,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         &self,
         plan: ExecutionPlan,
         scratch: &mut SearchScratch,
-        accepts: &impl Fn(u32) -> bool,
+        accepts: SlotFilter<'_>,
     ) -> SearchOutput {
         dispatch_kernel(SimdSearch { search: self, execution_plan: plan, scratch, accepts })
     }
@@ -307,7 +316,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         &self,
         plan: ExecutionPlan,
         scratch: &mut SearchScratch,
-        accepts: &impl Fn(u32) -> bool,
+        accepts: SlotFilter<'_>,
     ) -> SearchOutput {
         let stats = match plan.plan {
             SearchPlan::Scan => self.scan_matches(plan.budget, scratch),
@@ -324,7 +333,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         plan: SearchPlan,
         stats: beam::SearchStats,
         scratch: &SearchScratch,
-        accepts: &impl Fn(u32) -> bool,
+        accepts: SlotFilter<'_>,
     ) -> SearchOutput {
         let extra =
             if plan == SearchPlan::Scan { SCAN_RESCORE_EXTRA_MIN } else { RESCORE_EXTRA_MIN };
@@ -380,7 +389,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         query: &[f32],
         scratch: &SearchScratch,
         count: usize,
-        accepts: &impl Fn(u32) -> bool,
+        accepts: SlotFilter<'_>,
     ) -> (Vec<(f32, u32)>, usize) {
         let (frozen, params) = (self.frozen, self.params);
         let mut best = Vec::with_capacity(count);

@@ -20,6 +20,7 @@ const INTERNAL: [&str; 5] = [
 ];
 /// The messages whose JSON form is in `proto/src/attribute_json.rs`.
 const WRITTEN_BY_HAND: [&str; 2] = ["AttributeValue", "TextList"];
+const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -56,6 +57,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             // A map is a list of entries, which are declared inside its message.
             let is_map = field.type_name().starts_with(&format!("{path}."));
             let reader = match (field.type_name.is_some() && !is_map, field.label().as_str_name()) {
+                // serde reads `null` into an `Option` by itself, and would compile a reader for each field.
+                (false, _) if field.proto3_optional() => continue,
                 (false, _) => "read_nullable",
                 (true, "LABEL_REPEATED") => "read_messages",
                 (true, _) => "read_message",
@@ -65,7 +68,26 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     builder.compile_fds(public)?;
+    for file in WITH_SERVICES {
+        share_unary_servers(&out.join(file))?;
+    }
     Ok(copy_changed_files(out, Path::new("src/generated"))?)
+}
+
+/// Leads each unary method of the servers through `serve_unary`, so that tonic's framing is compiled once for all.
+fn share_unary_servers(file: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    const TYPED_CODEC: &str = "tonic_prost::ProstCodec::default()";
+    const TYPED_CALL: &str = "grpc.unary(method, req)";
+    let typed = std::fs::read_to_string(file)?;
+    let (methods, end) = typed.rsplit_once(TYPED_CALL).ok_or("tonic generates another call")?;
+    let mut shared = String::new();
+    for method in methods.split(TYPED_CALL) {
+        let (before, after) =
+            method.rsplit_once(TYPED_CODEC).ok_or("tonic generates another codec")?;
+        shared.extend([before, "crate::bytes_codec::BytesCodec", after]);
+        shared.push_str("crate::unary_server::serve_unary(&mut grpc, method, req)");
+    }
+    Ok(std::fs::write(file, shared + end)?)
 }
 
 /// Leaves equal files alone. A newer time would make cargo build most of the workspace again.

@@ -6,7 +6,6 @@
 pub struct RecommendRequest {
     /// The number of items, 1 to 1000. The default is 20, or the number of `candidates`.
     #[prost(uint32, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub limit: ::core::option::Option<u32>,
     /// Items of this session, oldest first. They are not stored.
     #[prost(string, repeated, tag = "2")]
@@ -24,24 +23,19 @@ pub struct RecommendRequest {
     pub filter: ::core::option::Option<Filter>,
     /// The revision that a write returned. The answer then includes that write.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     /// The user's latest consent receipt.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
     /// The use of the list: feed, notification or advertising. The default is feed.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purpose: ::core::option::Option<::prost::alloc::string::String>,
     /// The hour where the user is, 0 to 23. Without it, every rule for certain hours holds.
     #[prost(uint32, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub local_hour: ::core::option::Option<u32>,
     /// for_you, similar, together, related, cart, popular, trending, new, again, or the name of an operator's row. The
     /// default is related with `context.item`, cart with `context.items`, and else for_you.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub row: ::core::option::Option<::prost::alloc::string::String>,
     /// The attributes that each item of the answer brings along.
     #[prost(string, repeated, tag = "11")]
@@ -63,11 +57,9 @@ pub struct RecommendRequest {
     pub candidates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The `next_page` of the last answer.
     #[prost(string, optional, tag = "14")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub page: ::core::option::Option<::prost::alloc::string::String>,
     /// If false, the row has only items that data speak for, and may be short or empty. The default is the named row's, or true.
     #[prost(bool, optional, tag = "15")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub fill: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -76,13 +68,10 @@ pub struct RecommendRequest {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RequestContext {
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub category: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
     /// The items in the cart, at most 50.
     #[prost(string, repeated, tag = "4")]
@@ -90,7 +79,6 @@ pub struct RequestContext {
     pub items: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Words that the user searches for.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub query: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A filter for items. An item passes if it has at least one value of each list that is not empty.
@@ -122,11 +110,9 @@ pub struct Filter {
 pub struct AttributeCondition {
     /// The least number that passes.
     #[prost(double, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub min: ::core::option::Option<f64>,
     /// The greatest number that passes.
     #[prost(double, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub max: ::core::option::Option<f64>,
     /// Values of which the item needs one.
     #[prost(string, repeated, tag = "3")]
@@ -192,7 +178,6 @@ pub struct Row {
     pub experiment: ::core::option::Option<Experiment>,
     /// The `fill` of a request that has none.
     #[prost(bool, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub fill: ::core::option::Option<bool>,
 }
 /// The control arm of an experiment. Its fields are those of a row, and it inherits none.
@@ -202,11 +187,9 @@ pub struct Row {
 pub struct Experiment {
     /// The share of users in the control arm, above 0 and below 1. The default is 0.5.
     #[prost(double, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub share: ::core::option::Option<f64>,
     /// The default is popular.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -224,7 +207,6 @@ pub struct Experiment {
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub boosts: ::prost::alloc::vec::Vec<Boost>,
     #[prost(bool, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub fill: ::core::option::Option<bool>,
 }
 /// An item with a fixed place.
@@ -237,7 +219,6 @@ pub struct Pin {
     pub item: ::prost::alloc::string::String,
     /// The place, from 1. The default is the first one that no earlier pin has on the same page.
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -253,14 +234,12 @@ pub struct Pin {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Boost {
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub filter: ::core::option::Option<Filter>,
     /// The gain in score, above 0 and at most 10. The default is 1, which is about the score of the best fit.
     #[prost(double, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub weight: ::core::option::Option<f64>,
     #[prost(message, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -273,19 +252,15 @@ pub struct Boost {
 pub struct Schedule {
     /// RFC 3339, or a day. It holds from this time on.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339, or a day. It holds before this time.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub until: ::core::option::Option<::prost::alloc::string::String>,
     /// It holds from this `local_hour` on, 0 to 23. It never holds for a request without an hour.
     #[prost(uint32, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from_hour: ::core::option::Option<u32>,
     /// It holds before this `local_hour`, 0 to 24. The hours may span midnight.
     #[prost(uint32, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub until_hour: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -349,10 +324,8 @@ pub struct RecommendResponse {
     pub served_by: ::core::option::Option<ServedBy>,
     /// The edge of the user's home domain. It takes the user's events and changes of consent.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(double, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -363,7 +336,6 @@ pub struct RecommendResponse {
     pub row: ::prost::alloc::string::String,
     /// Present while more items follow. Send it as `page`, with the same request.
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next_page: ::core::option::Option<::prost::alloc::string::String>,
     /// The ways in which the list is not what the request asked for.
     #[prost(message, repeated, tag = "10")]
@@ -371,11 +343,9 @@ pub struct RecommendResponse {
     pub notices: ::prost::alloc::vec::Vec<Notice>,
     /// main or control, if the list is part of an experiment.
     #[prost(string, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub arm: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. An app that keeps the list must not show it from this time on.
     #[prost(string, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
     /// Only in a batch: the reason why this user gets no list.
     #[prost(message, optional, tag = "13")]
@@ -400,20 +370,15 @@ pub struct RecommendBatchRequest {
 pub struct BatchRequestEntry {
     /// The user's id. Without it, the list is a guest's.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub user: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub age_band: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub age_assurance: ::core::option::Option<::prost::alloc::string::String>,
     /// The place where the user is. The default is that of the batch.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub jurisdiction: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -440,7 +405,6 @@ pub struct BatchError {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub message: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub field: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -450,11 +414,9 @@ pub struct BatchError {
 pub struct CreateTokenRequest {
     /// Some of `recommend events person`, separated by spaces. The default is all of these that the key has.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub scope: ::core::option::Option<::prost::alloc::string::String>,
     /// The seconds until the token expires, 1 to 3600. The default is 900.
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub life_s: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -470,11 +432,9 @@ pub struct UserToken {
     pub expires_at: ::prost::alloc::string::String,
     /// The edge that takes the user's events and choices.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
     /// The link to the page of the user's data. It contains the token, and needs its scope `person`.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub data_page: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The record of a server key, as the ledger has it.
@@ -561,15 +521,12 @@ pub struct Edge {
 pub struct GetReportRequest {
     /// The number of days up to today, 1 to 400. The default is 30.
     #[prost(uint32, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub days: ::core::option::Option<u32>,
     /// Only this row.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub row: ::core::option::Option<::prost::alloc::string::String>,
     /// If true, the report is that of a simulated shop. It shows what a month of traffic looks like.
     #[prost(bool, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub made_up: ::core::option::Option<bool>,
 }
 /// Lists and the reactions to them. A day's cell with fewer than `k_min` people joins one that is named `(other)`.
@@ -637,16 +594,12 @@ pub struct Report {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportLine {
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub day: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub row: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub variant: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint64, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -669,11 +622,9 @@ pub struct ReportLine {
     >,
     /// notification or advertising. It is absent for the lists of pages.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purpose: ::core::option::Option<::prost::alloc::string::String>,
     /// Such as 2027-01.
     #[prost(string, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub month: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -688,10 +639,8 @@ pub struct ExperimentReport {
     pub is_running: bool,
     /// The first and the last day with a list.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub until: ::core::option::Option<::prost::alloc::string::String>,
     /// Absent until each arm has `k_min` people.
     #[prost(message, optional, tag = "5")]
@@ -706,10 +655,8 @@ pub struct ExperimentReport {
     pub age_bands: ::prost::alloc::vec::Vec<ExperimentResult>,
     /// The kinds of the row and of its control, while the experiment runs.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub main_kind: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub control_kind: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -718,7 +665,6 @@ pub struct ExperimentReport {
 pub struct ExperimentResult {
     /// The place or the age band.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub group: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -759,7 +705,6 @@ pub struct Lift {
     pub verdict: ::prost::alloc::string::String,
     /// The currency of a lift in revenue.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -812,7 +757,6 @@ pub struct Why {
     /// The item behind the signal, from the user's history or from the request. Away from home, it never comes from the
     /// history.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     /// The name of the sentence in `text`, for translations, such as `you_viewed`.
     #[prost(string, tag = "4")]
@@ -939,7 +883,6 @@ pub struct RecordEventsRequest {
     pub events: ::prost::alloc::vec::Vec<Event>,
     /// The user's latest consent receipt, for an event that is stored away from home.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -959,43 +902,33 @@ pub struct Event {
     pub kind: ::prost::alloc::string::String,
     /// The stars of a rating, 0.5 to 5.
     #[prost(double, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub value: ::core::option::Option<f64>,
     /// RFC 3339. If it is absent, the time of receipt counts.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
     /// The `decision.log_id` of the list that showed the item. With it, a view is a click.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u32>,
     /// The shop's number of a purchase's order. With it, the purchase counts once, however often and by whichever way it
     /// comes. Without it, a user's purchases with the same `at` are one order.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
     /// For an undo: the kind of the user's earlier events about the item that it takes back.
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub of: ::core::option::Option<::prost::alloc::string::String>,
     /// For an undo: the id of the one event to take back. The default is all of them.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub event: ::core::option::Option<::prost::alloc::string::String>,
     /// For a purchase: the price of one piece, 0 to 1,000,000,000. It needs `currency`.
     #[prost(double, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub price: ::core::option::Option<f64>,
     /// The number of pieces, 1 to 100,000. The default is 1.
     #[prost(uint32, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub quantity: ::core::option::Option<u32>,
     /// The code of ISO 4217, such as EUR.
     #[prost(string, optional, tag = "13")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1013,7 +946,6 @@ pub struct RecordEventsResponse {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub stored: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     /// The number of events from before the user's erasure. They are not stored, and the app need not send them again.
     #[prost(uint32, tag = "5")]
@@ -1030,7 +962,6 @@ pub struct RecordEventsResponse {
     /// Present if the request had no token, so that its events count only for the report. If a redirect has dropped the
     /// token, send them to this edge again.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1056,15 +987,12 @@ pub struct ImportedEvent {
     pub person: ::prost::alloc::string::String,
     /// The default is the home of the token.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub home: ::core::option::Option<::prost::alloc::string::String>,
     /// 0-11, 12, 13, 14, 15, 16-17, 18+ or unknown, which is the default.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub age_band: ::core::option::Option<::prost::alloc::string::String>,
     /// The consent on record: none, granted, refused, withdrawn or parental. The default is none.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub consent: ::core::option::Option<::prost::alloc::string::String>,
     /// Unique for the user. A second event with the same id counts as a duplicate.
     #[prost(string, tag = "5")]
@@ -1077,36 +1005,28 @@ pub struct ImportedEvent {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::prost::alloc::string::String,
     #[prost(double, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub value: ::core::option::Option<f64>,
     /// RFC 3339. If it is absent, the time of the import counts.
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
     /// The shop's number of a purchase's order. With it, the purchase counts once, however often and by whichever way it
     /// comes. Without it, a user's purchases with the same `at` are one order.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub order: ::core::option::Option<::prost::alloc::string::String>,
     /// For an undo: the kind of the user's earlier events about the item that it takes back.
     #[prost(string, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub of: ::core::option::Option<::prost::alloc::string::String>,
     /// For an undo: the id of the one event to take back. The default is all of them.
     #[prost(string, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub event: ::core::option::Option<::prost::alloc::string::String>,
     /// For a purchase: the price of one piece, 0 to 1,000,000,000. It needs `currency`.
     #[prost(double, optional, tag = "13")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub price: ::core::option::Option<f64>,
     /// The number of pieces, 1 to 100,000. The default is 1.
     #[prost(uint32, optional, tag = "14")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub quantity: ::core::option::Option<u32>,
     /// The code of ISO 4217, such as EUR.
     #[prost(string, optional, tag = "15")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub currency: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1177,7 +1097,6 @@ pub struct ResolveHomesResponse {
     pub domain: ::prost::alloc::string::String,
     /// The router of that domain.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub edge: ::core::option::Option<::prost::alloc::string::String>,
     /// The domain of each code. A code without a pack is absent.
     #[prost(btree_map = "string, string", tag = "3")]
@@ -1193,7 +1112,6 @@ pub struct ResolveHomesResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetConsentRequest {
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1203,15 +1121,12 @@ pub struct GetConsentRequest {
 pub struct PutConsentRequest {
     /// none, granted, refused, withdrawn or parental. Absent fields stay as they are.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub consent: ::core::option::Option<::prost::alloc::string::String>,
     /// unset, yes or no.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub sensitive: ::core::option::Option<::prost::alloc::string::String>,
     /// unset, on or off.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub toggle: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1228,10 +1143,8 @@ pub struct Consent {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub toggle: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1240,7 +1153,6 @@ pub struct Consent {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetInterestsRequest {
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The interests that the user has chosen. They replace all earlier ones.
@@ -1273,7 +1185,6 @@ pub struct Interests {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1284,11 +1195,9 @@ pub struct ExportRequest {
     /// Empty for the first page, then the `next_page` of the last answer. Later pages have only events. If it is absent,
     /// one message must hold everything.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub page: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. Only earlier decisions are listed.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub decisions_before: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Everything that is stored about a user.
@@ -1325,11 +1234,9 @@ pub struct ExportResponse {
     pub missing_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// RFC 3339. Present if the list of decisions begins only at this time. Send it as `decisions_before` for the rest.
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub decisions_since: ::core::option::Option<::prost::alloc::string::String>,
     /// Present if more events follow. An answer over HTTP has all events.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next_page: ::core::option::Option<::prost::alloc::string::String>,
     /// The nodes that were wiped or removed without handing their decisions over.
     #[prost(string, repeated, tag = "11")]
@@ -1341,7 +1248,6 @@ pub struct ExportResponse {
     pub profile: ::prost::alloc::vec::Vec<ProfileItem>,
     /// False if nothing is stored about the user. Absent if a node of an earlier release has answered.
     #[prost(bool, optional, tag = "13")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: ::core::option::Option<bool>,
     /// The user's complaints, the newest first.
     #[prost(message, repeated, tag = "14")]
@@ -1394,10 +1300,8 @@ pub struct ComplaintRequest {
     pub text: ::prost::alloc::string::String,
     /// The recommended item, and the `decision.log_id` of its list.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1411,10 +1315,8 @@ pub struct Complaint {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub text: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_id: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339.
     #[prost(string, tag = "5")]
@@ -1425,7 +1327,6 @@ pub struct Complaint {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub due_at: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub answer: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1442,7 +1343,6 @@ pub struct ResetResponse {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub events: u32,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The strongest or newest of a user's events about an item.
@@ -1455,11 +1355,9 @@ pub struct ProfileItem {
     pub item: ::prost::alloc::string::String,
     /// Absent for an old item of which the profile keeps only the id.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A decision about a user, with the facts that it rested on.
@@ -1491,7 +1389,6 @@ pub struct LoggedDecision {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub purpose: ::prost::alloc::string::String,
     #[prost(uint32, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub local_hour: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
@@ -1541,7 +1438,6 @@ pub struct AppFacts {
 pub struct MoveRequest {
     /// The code of the former home, such as DE. Only its domain is asked then.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     /// True if a former home shall also erase the events and interests that can't come along.
     #[prost(bool, tag = "2")]
@@ -1549,7 +1445,6 @@ pub struct MoveRequest {
     pub erase_rest: bool,
     /// The code of the new home, in a request to the former one. Nothing moves yet, but a server key of the new home may then move the user.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1585,7 +1480,6 @@ pub struct FormerHome {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub edge: ::core::option::Option<::prost::alloc::string::String>,
     /// The number of blocked items that came along.
     #[prost(uint32, tag = "3")]
@@ -1605,7 +1499,6 @@ pub struct FormerHome {
     pub erased: bool,
     /// The user's choices for the data that the domain still keeps.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub advice: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1635,7 +1528,6 @@ pub struct MergeResponse {
     pub blocked: u32,
     /// Present if the law or a choice keeps some of the history out. It says what became of that part.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub left_behind: ::core::option::Option<::prost::alloc::string::String>,
     /// The user's choices that hold now.
     #[prost(message, optional, tag = "5")]
@@ -1660,7 +1552,6 @@ pub struct ErasureReceipt {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub asked_at: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     /// The domains that could not be asked whether they were the user's home, since the law keeps the token from them or
     /// nodes are not upgraded. A move with `from` reaches such a domain.
@@ -1669,11 +1560,9 @@ pub struct ErasureReceipt {
     pub not_asked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// A JWS of `id`, `asked_at`, `not_asked` and `found`, signed with the domain's receipt key.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
     /// False if neither the user's home nor a former one had stored anything. Absent until an upgrade is finalized.
     #[prost(bool, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1712,15 +1601,12 @@ pub struct Erasure {
     pub slices: ::prost::alloc::vec::Vec<SliceErasure>,
     /// RFC 3339. The deadline that the user's pack sets.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub due_at: ::core::option::Option<::prost::alloc::string::String>,
     /// A JWS of all other fields, signed with the domain's receipt key.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
     /// False if neither the user's home nor a former one had stored anything. Absent for an erasure of an earlier release.
     #[prost(bool, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub found: ::core::option::Option<bool>,
 }
 /// The state of an erasure on one node of the user's group.
@@ -1760,19 +1646,15 @@ pub struct StoreErasure {
     pub done: bool,
     /// RFC 3339. Absent if the store is not done, or if the node does not know the time.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
     /// The condition that the erasure of this store waits for.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pending: ::core::option::Option<::prost::alloc::string::String>,
     /// The reason why the data is kept. The erasure then does not wait for this store.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub kept: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. The time by which a pending or kept store should be done.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub until: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The state of an erasure in another domain that had a visitor slice of the user.
@@ -1789,10 +1671,8 @@ pub struct SliceErasure {
     pub done: bool,
     /// RFC 3339.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub at: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pending: ::core::option::Option<::prost::alloc::string::String>,
     /// True once its files and backups no longer hold them either. The erasure waits for this.
     #[prost(bool, tag = "5")]
@@ -1814,22 +1694,17 @@ pub struct Item {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub category: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub creator: ::core::option::Option<::prost::alloc::string::String>,
     /// ISO 3166 country.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub origin: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. Before this time, the item is not shown.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub published_at: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. From this time on, the item is never shown.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -1840,7 +1715,6 @@ pub struct Item {
     pub barred_in: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// False if the item may not be shown anywhere. The default is true.
     #[prost(bool, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub available: ::core::option::Option<bool>,
     #[prost(float, repeated, tag = "12")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -1854,7 +1728,6 @@ pub struct Item {
     >,
     /// The item's position in the editorial list, from 1. Absent if the item is not in the list.
     #[prost(uint32, optional, tag = "14")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub editorial_rank: ::core::option::Option<u32>,
     /// The sensitive attributes that an interest in the item reveals, for example health. Without the signal `sen`, no
     /// event about the item is linked to a user, and no reason names it.
@@ -1873,7 +1746,6 @@ pub struct Item {
     >,
     /// A text that is read for similarity and by `context.query`.
     #[prost(string, optional, tag = "17")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub description: ::core::option::Option<::prost::alloc::string::String>,
     /// Other ids of the item, such as those of its sizes.
     #[prost(string, repeated, tag = "18")]
@@ -1894,7 +1766,6 @@ pub struct Item {
 pub struct SkuDetails {
     /// The default is true.
     #[prost(bool, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub available: ::core::option::Option<bool>,
     /// They count in place of the item's own while the SKU is available.
     #[prost(btree_map = "string, message", tag = "2")]
@@ -1911,7 +1782,6 @@ pub struct SkuDetails {
 pub struct ListItemsRequest {
     /// The `next` of the last answer.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub after_item: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1924,7 +1794,6 @@ pub struct ListItemsResponse {
     pub items: ::prost::alloc::vec::Vec<Item>,
     /// Present if more items may follow.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1938,7 +1807,6 @@ pub struct PutItemsResponse {
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub errors: ::prost::alloc::vec::Vec<LineError>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub revision: ::core::option::Option<::prost::alloc::string::String>,
     /// The lines that were stored, but may not do what was meant.
     #[prost(message, repeated, tag = "4")]
@@ -1978,10 +1846,8 @@ pub struct PatchItemRequest {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub item: ::prost::alloc::string::String,
     #[prost(bool, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub available: ::core::option::Option<bool>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub title: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "4")]
     #[serde(
@@ -1990,22 +1856,16 @@ pub struct PatchItemRequest {
     )]
     pub category: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub language: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub creator: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub origin: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub published_at: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub expires_at: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub min_age: ::core::option::Option<u32>,
     #[prost(string, repeated, tag = "11")]
     #[serde(
@@ -2026,7 +1886,6 @@ pub struct PatchItemRequest {
     >,
     /// 0 clears it.
     #[prost(uint32, optional, tag = "14")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub editorial_rank: ::core::option::Option<u32>,
     #[prost(string, repeated, tag = "15")]
     #[serde(
@@ -2035,7 +1894,6 @@ pub struct PatchItemRequest {
     )]
     pub sensitive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "16")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub description: ::core::option::Option<::prost::alloc::string::String>,
     /// The new list. The SKUs that remain keep their state.
     #[prost(string, repeated, tag = "17")]
@@ -2133,7 +1991,6 @@ pub struct PolicySummary {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub effective_from: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub effective_to: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2145,7 +2002,6 @@ pub struct GetPolicyRequest {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pack: ::prost::alloc::string::String,
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub version: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2195,7 +2051,6 @@ pub struct DomainStatus {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub edge: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
@@ -2231,23 +2086,18 @@ pub struct NodeStatus {
     pub draining: bool,
     /// The time until the node's certificate ends.
     #[prost(int64, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub certificate_seconds_left: ::core::option::Option<i64>,
     /// The SHA-256 of the issuing key that signed it, in hex. Absent if the root signed it.
     #[prost(string, optional, tag = "9")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub certified_by: ::core::option::Option<::prost::alloc::string::String>,
     /// The time until the issuing key ends. Only the node that has this key reports it.
     #[prost(int64, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub issuer_seconds_left: ::core::option::Option<i64>,
     /// The epoch under which the node wraps new data keys.
     #[prost(uint32, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key_epoch: ::core::option::Option<u32>,
     /// The newest epoch that the node has a key for.
     #[prost(uint32, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub newest_key_epoch: ::core::option::Option<u32>,
     /// True while the node keeps some group at the rules of a former release.
     #[prost(bool, tag = "13")]
@@ -2262,7 +2112,6 @@ pub struct NodeStatus {
     >,
     /// The age of the domain's last good backup, as far as the node knows one.
     #[prost(int64, optional, tag = "15")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub backup_age_seconds: ::core::option::Option<i64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2273,7 +2122,6 @@ pub struct GroupStatus {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub group: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub leader: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint64, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -2283,7 +2131,6 @@ pub struct GroupStatus {
     pub members: ::prost::alloc::vec::Vec<MemberStatus>,
     /// The version of the group's log. Absent while only nodes of the first release answer.
     #[prost(uint32, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub log_version: ::core::option::Option<u32>,
     /// True in the middle of a change of voters. The former voters must then agree too.
     #[prost(bool, tag = "6")]
@@ -2302,22 +2149,17 @@ pub struct MemberStatus {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub role: ::prost::alloc::string::String,
     #[prost(uint64, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub applied: ::core::option::Option<u64>,
     /// Two domains may each have a node of one name.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::core::option::Option<::prost::alloc::string::String>,
     /// The term and the index of the last entry in the member's log. Absent if the member does not answer.
     #[prost(uint64, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub last_term: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub last_index: ::core::option::Option<u64>,
     /// The time since a quorum last confirmed the member's state.
     #[prost(uint64, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub staleness_ms: ::core::option::Option<u64>,
     /// True for the leader. Its name alone may stand for nodes of several domains.
     #[prost(bool, tag = "8")]
@@ -2331,32 +2173,25 @@ pub struct MemberStatus {
 pub struct StartLearningRequest {
     /// The number of sums over the domains. The other defaults of learning were chosen with this default.
     #[prost(uint32, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub rounds: ::core::option::Option<u32>,
     /// The number of dimensions of the vectors.
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub dimensions: ::core::option::Option<u32>,
     #[prost(uint64, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub seed: ::core::option::Option<u64>,
     /// The privacy budget, 0.001 to 1000. It limits what the run may reveal about any one user, by noise in every sum.
     /// If it is absent, there is no noise.
     #[prost(double, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub epsilon: ::core::option::Option<f64>,
     /// The probability that the run reveals more, 1e-12 to 0.001. If only epsilon is given, it is 1e-6.
     #[prost(double, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub delta: ::core::option::Option<f64>,
     /// The extra weight for domains with few users, 0 to 1. The default is 0.
     #[prost(double, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub balance: ::core::option::Option<f64>,
     /// The domains that learn together, for example `eu,in+us`. The default is the node's setting, or else the widest
     /// circles that the packs allow.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub circles: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2371,7 +2206,6 @@ pub struct LearningStatusRequest {}
 pub struct RollBackModelRequest {
     /// The `sha256` of the model to leave. If another model is active, nothing changes. So the request can be repeated.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2499,7 +2333,6 @@ pub struct DomainModels {
     pub nodes: ::prost::alloc::vec::Vec<NodeModel>,
     /// The last change of models that no person asked for.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub notice: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The facts that a person needs to answer for a model.
@@ -2516,10 +2349,8 @@ pub struct ModelCard {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub excluded_packs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(double, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub epsilon: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub delta: ::core::option::Option<f64>,
     #[prost(double, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -2534,18 +2365,15 @@ pub struct ModelCard {
     pub groups: ::prost::alloc::vec::Vec<GroupFigures>,
     /// The `sha256` of the model that was served during the review.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub compared_with: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub limits: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Absent while the model waits.
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub released_by: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339.
     #[prost(string, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub released_at: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The success in finding items that no run has learned from.
@@ -2568,10 +2396,8 @@ pub struct GroupFigures {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub recall: f64,
     #[prost(double, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub served_ndcg: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub served_recall: ::core::option::Option<f64>,
     /// The share of NDCG that the model loses against the served one, or 0 if chance explains the loss.
     #[prost(double, tag = "7")]
@@ -2615,7 +2441,6 @@ pub struct PrivacySpent {
     pub at: ::prost::alloc::string::String,
     /// Absent if the run had no noise. Nothing then limits what it revealed.
     #[prost(double, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub epsilon: ::core::option::Option<f64>,
     #[prost(double, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -2652,7 +2477,6 @@ pub struct LearningRun {
     pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The reason why the run failed, or the condition that it waits for.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub why: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339.
     #[prost(string, tag = "9")]
@@ -2662,10 +2486,8 @@ pub struct LearningRun {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub changed_at: ::prost::alloc::string::String,
     #[prost(double, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub epsilon: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub delta: ::core::option::Option<f64>,
     #[prost(double, tag = "13")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -2676,11 +2498,9 @@ pub struct LearningRun {
     pub circle: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The coordinating node. Absent until a node of the circle takes the run.
     #[prost(string, optional, tag = "15")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub coordinator: ::core::option::Option<::prost::alloc::string::String>,
     /// One sentence on what this run can tell of a person.
     #[prost(string, optional, tag = "16")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub disclosure: ::core::option::Option<::prost::alloc::string::String>,
     /// True if the run failed because the circle has too few people.
     #[prost(bool, tag = "17")]
@@ -2774,16 +2594,13 @@ pub struct NodeModel {
     pub node: ::prost::alloc::string::String,
     /// Absent if the node serves no model or does not answer.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub sha256: ::core::option::Option<::prost::alloc::string::String>,
     /// The latest run that had ended when the node's lists were built. Empty if there was none. Absent if the node does not
     /// answer, or runs an earlier release.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lists_run: ::core::option::Option<::prost::alloc::string::String>,
     /// RFC 3339. The node's lists and counts include all events from before this time.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lists_at: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -3090,7 +2907,7 @@ pub mod recommendations_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecommendSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3100,7 +2917,7 @@ pub mod recommendations_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3136,7 +2953,7 @@ pub mod recommendations_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecommendBatchSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3146,7 +2963,7 @@ pub mod recommendations_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3433,7 +3250,7 @@ pub mod tokens_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3443,7 +3260,7 @@ pub mod tokens_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3731,7 +3548,7 @@ pub mod edges_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3741,7 +3558,7 @@ pub mod edges_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4023,7 +3840,7 @@ pub mod reports_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4033,7 +3850,7 @@ pub mod reports_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4326,7 +4143,7 @@ pub mod events_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecordSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4336,7 +4153,7 @@ pub mod events_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4709,7 +4526,7 @@ pub mod imports_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResolveHomesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4719,7 +4536,7 @@ pub mod imports_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5298,7 +5115,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetConsentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5308,7 +5125,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5341,7 +5158,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutConsentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5351,7 +5168,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5386,7 +5203,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetInterestsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5396,7 +5213,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5431,7 +5248,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutInterestsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5441,7 +5258,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5474,7 +5291,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5484,7 +5301,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5517,7 +5334,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportLocalSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5527,7 +5344,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5560,7 +5377,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveHomeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5570,7 +5387,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5603,7 +5420,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MergeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5613,7 +5430,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5646,7 +5463,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EraseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5656,7 +5473,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5689,7 +5506,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetErasureSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5699,7 +5516,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5732,7 +5549,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ComplainSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5742,7 +5559,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5775,7 +5592,7 @@ pub mod person_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResetSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5785,7 +5602,7 @@ pub mod person_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6298,7 +6115,7 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6308,7 +6125,7 @@ pub mod items_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6341,7 +6158,7 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PatchSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6351,7 +6168,7 @@ pub mod items_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6431,7 +6248,7 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6441,7 +6258,7 @@ pub mod items_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6474,7 +6291,7 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6484,7 +6301,7 @@ pub mod items_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6519,7 +6336,7 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResizeVectorsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6529,7 +6346,7 @@ pub mod items_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6900,7 +6717,7 @@ pub mod rows_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6910,7 +6727,7 @@ pub mod rows_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6943,7 +6760,7 @@ pub mod rows_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6953,7 +6770,7 @@ pub mod rows_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6986,7 +6803,7 @@ pub mod rows_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6996,7 +6813,7 @@ pub mod rows_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7029,7 +6846,7 @@ pub mod rows_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7039,7 +6856,7 @@ pub mod rows_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7358,7 +7175,7 @@ pub mod policies_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7368,7 +7185,7 @@ pub mod policies_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7403,7 +7220,7 @@ pub mod policies_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7413,7 +7230,7 @@ pub mod policies_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7700,7 +7517,7 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7710,7 +7527,7 @@ pub mod cluster_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8078,7 +7895,7 @@ pub mod learning_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StartSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8088,7 +7905,7 @@ pub mod learning_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8123,7 +7940,7 @@ pub mod learning_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8133,7 +7950,7 @@ pub mod learning_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8168,7 +7985,7 @@ pub mod learning_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RollBackSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8178,7 +7995,7 @@ pub mod learning_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8213,7 +8030,7 @@ pub mod learning_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8223,7 +8040,7 @@ pub mod learning_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8505,7 +8322,7 @@ pub mod probe_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EchoSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8515,7 +8332,7 @@ pub mod probe_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8579,11 +8396,9 @@ pub struct SignedRequest {
     pub signature: ::prost::alloc::string::String,
     /// The pack file, for a draft of a pack. The statement names its SHA-256.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub source: ::core::option::Option<::prost::alloc::string::String>,
     /// The draft that the statement must name. Over HTTP, the path says it.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub id: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8659,11 +8474,9 @@ pub struct PackVersion {
     pub state: ::prost::alloc::string::String,
     /// The domain that may change the pack. Absent if no domain of the cluster owns the place.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub owner: ::core::option::Option<::prost::alloc::string::String>,
     /// The draft that brought this version. Absent if no person signed it.
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub draft: ::core::option::Option<::prost::alloc::string::String>,
     /// A node has this version if its own position is at least this.
     #[prost(uint64, tag = "9")]
@@ -8682,7 +8495,6 @@ pub struct NodePosition {
     pub domain: ::prost::alloc::string::String,
     /// The number of statements that the node has applied. Absent if it does not answer.
     #[prost(uint64, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub position: ::core::option::Option<u64>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8701,7 +8513,6 @@ pub struct PolicyKey {
     pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The person who signed this key. Absent for a first key.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub added_by: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -8753,36 +8564,27 @@ pub struct PolicyDraft {
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub approvals: ::prost::alloc::vec::Vec<PolicyStep>,
     #[prost(string, optional, tag = "10")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "11")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub citation: ::core::option::Option<::prost::alloc::string::String>,
     /// The pack that is changed or withdrawn, or the place that is claimed or hosted.
     #[prost(string, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub pack: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "13")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub version: ::core::option::Option<u32>,
     /// The pack file.
     #[prost(string, optional, tag = "14")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub source: ::core::option::Option<::prost::alloc::string::String>,
     /// The suspension that is lifted.
     #[prost(string, optional, tag = "15")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub suspension: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "16")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub starts_at: ::core::option::Option<::prost::alloc::string::String>,
     /// The time by which a second approver must review a tightening.
     #[prost(string, optional, tag = "17")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub review_due: ::core::option::Option<::prost::alloc::string::String>,
     /// The reason why a scheduled change did not start.
     #[prost(string, optional, tag = "18")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub lapse_reason: ::core::option::Option<::prost::alloc::string::String>,
     /// True if the public page shows the draft for comment.
     #[prost(bool, tag = "19")]
@@ -8812,7 +8614,6 @@ pub struct PolicySuspension {
     pub domain: ::prost::alloc::string::String,
     /// Absent for the whole domain.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     /// `profiling`, or a variant.
     #[prost(string, tag = "4")]
@@ -8839,7 +8640,6 @@ pub struct DraftEffectRequest {
     pub id: ::prost::alloc::string::String,
     /// The days of logged decisions to replay, 1 to 31. The default is 7.
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub days: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8937,7 +8737,6 @@ pub struct ChangedDecisions {
 pub struct LawLogRequest {
     /// Only statements after this position.
     #[prost(uint32, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub after: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8950,7 +8749,6 @@ pub struct LawLog {
     pub entries: ::prost::alloc::vec::Vec<LawLogEntry>,
     /// The value of `after` for the next page, if there is one.
     #[prost(uint32, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next: ::core::option::Option<u32>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -8968,20 +8766,16 @@ pub struct LawLogEntry {
     pub domain: ::prost::alloc::string::String,
     /// Absent for a statement of the domain's nodes.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub person: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub summary: ::prost::alloc::string::String,
     /// The signed text, its key and its signature, for a check by others.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub statement: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub key: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "8")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub signature: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
@@ -9480,7 +9274,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9490,7 +9284,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9523,7 +9317,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LogSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9533,7 +9327,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9566,7 +9360,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateDraftSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9576,7 +9370,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9609,7 +9403,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetDraftSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9619,7 +9413,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9652,7 +9446,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetEffectSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9662,7 +9456,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9695,7 +9489,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SubmitSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9705,7 +9499,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9738,7 +9532,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ApproveSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9748,7 +9542,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9781,7 +9575,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ActivateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9791,7 +9585,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9824,7 +9618,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DiscardSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9834,7 +9628,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9867,7 +9661,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SuspendSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9877,7 +9671,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9910,7 +9704,7 @@ pub mod law_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeKeySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9920,7 +9714,7 @@ pub mod law_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9981,18 +9775,14 @@ pub struct DeskRequest {
     pub home: ::prost::alloc::string::String,
     /// The issuer of the user's tokens. It is needed only if the users of two issuers have this id.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub issuer: ::core::option::Option<::prost::alloc::string::String>,
     /// The day on which the request arrived. The deadline counts from it. The default is now.
     #[prost(string, optional, tag = "4")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub received: ::core::option::Option<::prost::alloc::string::String>,
     /// For an export: as in `ExportRequest`.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub page: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub decisions_before: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The amount of data about a user.
@@ -10106,11 +9896,9 @@ pub struct DeskCase {
     pub due_at: ::prost::alloc::string::String,
     /// RFC 3339. Absent while the case is open.
     #[prost(string, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub answered_at: ::core::option::Option<::prost::alloc::string::String>,
     /// The member of staff, or the server key, that acted.
     #[prost(string, optional, tag = "7")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub by: ::core::option::Option<::prost::alloc::string::String>,
     /// False if the answer was that there is no such person.
     #[prost(bool, tag = "8")]
@@ -10164,14 +9952,11 @@ pub struct AnswerCaseRequest {
 pub struct LogAuditRequest {
     /// The first and the last day, in UTC. The default is the whole log.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
     /// The `next` of the last answer.
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub after_file: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The result for some files of the decision log.
@@ -10219,7 +10004,6 @@ pub struct LogAudit {
     pub heads: ::prost::alloc::vec::Vec<SignedLogHead>,
     /// Present if more files follow.
     #[prost(string, optional, tag = "12")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub next: ::core::option::Option<::prost::alloc::string::String>,
     /// The sealed bytes that a restore did not find in the backup. The rest of their files is sealed anew.
     #[prost(uint64, tag = "13")]
@@ -10264,14 +10048,11 @@ pub struct SignedLogHead {
 pub struct AuditReportRequest {
     /// Only the residents of this place and of its parts.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     /// The first and the last day, in UTC. The default is the last 30 days.
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub from: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The report for a regulator. Each figure about users is a sum of cells with at least `k_min` people.
@@ -10283,7 +10064,6 @@ pub struct AuditReport {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub domain: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -10356,7 +10136,6 @@ pub struct AuditReport {
 pub struct AuditCount {
     /// Absent for a period.
     #[prost(string, optional, tag = "1")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub place: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
@@ -10468,10 +10247,8 @@ pub struct CaseFigures {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub late: u32,
     #[prost(double, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub days_median: ::core::option::Option<f64>,
     #[prost(double, optional, tag = "6")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub days_max: ::core::option::Option<f64>,
 }
 /// The law on the data of a place's residents.
@@ -10604,7 +10381,6 @@ pub struct ResidencyHit {
     pub store: ::prost::alloc::string::String,
     /// The path inside the data directory.
     #[prost(string, optional, tag = "5")]
-    #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub file: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
@@ -10940,7 +10716,7 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FindSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10950,7 +10726,7 @@ pub mod desk_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10983,7 +10759,7 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10993,7 +10769,7 @@ pub mod desk_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11026,7 +10802,7 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EraseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11036,7 +10812,7 @@ pub mod desk_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11069,7 +10845,7 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11079,7 +10855,7 @@ pub mod desk_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11112,7 +10888,7 @@ pub mod desk_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AnswerSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11122,7 +10898,7 @@ pub mod desk_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11518,7 +11294,7 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = VerifySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11528,7 +11304,7 @@ pub mod audit_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11561,7 +11337,7 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReplaySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11571,7 +11347,7 @@ pub mod audit_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11604,7 +11380,7 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11614,7 +11390,7 @@ pub mod audit_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11647,7 +11423,7 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateProbeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11657,7 +11433,7 @@ pub mod audit_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -11690,7 +11466,7 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResidencySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11700,7 +11476,7 @@ pub mod audit_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
